@@ -14,7 +14,7 @@ SHORT_ROW = IntegrationTests/(AcrossSites|BackupsAcross|ChangingOver|MissedUpstr
 CLUSTERS = '--filter $(ROW)' '--filter $(SHORT_ROW)' '--filter IntegrationTests --skip $(ROW) --skip $(SHORT_ROW)'
 STATIC = -c release --static-swift-stdlib --scratch-path .build-release -Xlinker -s
 
-.PHONY: help charts image build build-tests release package dist dist-arm64 test-dist test-package test-machines test test-lab unit only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
+.PHONY: help charts image build build-tests release package dist dist-arm64 test-dist test-package test-machines test test-lab test-soak soak unit only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
 
 help: ## list these verbs
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-22s%s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -81,6 +81,14 @@ test: install-dependencies test-lab build-tests ## all tests: rules, rooms, real
 
 test-lab: install-dependencies ## the tests of harness/lab, with real etcd and PostgreSQL
 	PYTHONPATH=harness python3 -B -m unittest discover -s Tests/Lab
+
+test-soak: install-dependencies build-tests ## fixed seeds of the soak test, as CI runs them (needs root)
+	PYTHONPATH=harness python3 -B -m unittest discover -s Tests/Soak
+
+soak: install-dependencies release ## real clusters under random, overlapping faults (root; SOAK='--hours 3', OLD=DIR; docs/dev/soak.md)
+	@scripts/python-patroni /var/tmp/python-patroni
+	scripts/soak run --build dist --patroni /var/tmp/python-patroni/bin $(if $(OLD),--previous $(OLD)) $(SOAK) \
+	    --newest-postgres "$$(scripts/install-postgres 18 $${FOLDER:-/var/tmp/postgres-versions}/18)"
 
 # One thread runs a history; the debug builds of the tests look for overlapping accesses.
 SIMULATOR = .build-sim/release/patroni-simulator

@@ -11,7 +11,6 @@ from lab.member import Member
 from lab.ports import PORTS, free_port, is_free
 from lab.rest import http
 from lab.sandbox import Sandbox
-from lab.trials import overlap_seconds
 from lab.wait import wait_until
 from lab.writer import Writer
 
@@ -75,7 +74,3 @@ class LabTests(unittest.TestCase):
         writer.stop()
         self.assertEqual(writer.acknowledged[:3], [1, 3, 4])
         self.assertEqual([int(row) for row in member.sql('SELECT id FROM rows ORDER BY id')], writer.acknowledged)
-
-    def test_overlap_counts_only_concurrent_writers(self):
-        self.assertEqual(overlap_seconds([(1, 0, 1), (2, 2, 3), (1, 4, 5)]), 0)
-        self.assertEqual(overlap_seconds([(1, 0, 1), (2, 0.5, 2), (1, 1.5, 3)]), 1.5)

@@ -2,15 +2,15 @@
 from __future__ import annotations
 
 import argparse
+import json
 import random
-import subprocess
 import sys
 import threading
 from collections.abc import Callable
 from datetime import datetime
 from pathlib import Path
 
-from . import ROOT, Failed
+from . import Failed, kubernetes
 from .etcd import Etcd
 from .member import Member
 from .sandbox import Sandbox
@@ -34,7 +34,7 @@ class Cluster(Sandbox):
         self.names = [f'chaos-{number}' if self.dcs == 'kubernetes' else NAMES[number] for number in range(self.size)]
         self.members = {name: self.member_class(self, name) for name in self.names}
         self.problem: str | None = None
-        self.kubernetes_command: list[str] = []
+        self.kubernetes: kubernetes.APIServer | None = None
         self.stopping = threading.Event()
         self.log = (self.dir / 'chaos.log').open('a')
         self.report(f'{options.dcs}, seed {options.seed}, {self.dir}')
@@ -78,18 +78,9 @@ class Cluster(Sandbox):
 
     def prepare_member(self, member: Member) -> None:
         """Create the files that a member needs besides patroni.yml. An override can also change the member's paths."""
-        if not self.kubernetes_command:
-            return
-        state, file = self.dir / 'lab', member.dir / 'kubeconfig'
-        server = next(line.split()[1] for line in (state / 'admin.kubeconfig').read_text().splitlines() if '"server"' in line)
-        file.write_text(f'''apiVersion: v1
-kind: Config
-current-context: lab
-clusters: [{{name: lab, cluster: {{server: {server.strip(',')}, certificate-authority: {state}/pods/{member.name}/ca.crt}}}}]
-contexts: [{{name: lab, context: {{cluster: lab, user: pod, namespace: chaos}}}}]
-users: [{{name: pod, user: {{tokenFile: {state}/pods/{member.name}/token}}}}]
-''')
-        member.environment = {'KUBECONFIG': str(file)}
+        if self.kubernetes:
+            (member.dir / 'kubeconfig').write_text(self.kubernetes.kubeconfig(member.name))
+            member.environment = {'KUBECONFIG': str(member.dir / 'kubeconfig')}
 
     def start_dcs(self) -> str:
         """Start the DCS and return its section of patroni.yml."""
@@ -97,14 +88,9 @@ users: [{{name: pod, user: {{tokenFile: {state}/pods/{member.name}/token}}}}]
             port = self.start_etcd(Etcd('chaos', self.dir / 'etcd', host=self.dcs_address))
             return f"etcd3: {{hosts: ['{self.dcs_address}:{port}']}}"
         if self.dcs == 'kubernetes':
-            self.start_kubernetes()
-            return 'kubernetes: {namespace: chaos, labels: {application: patroni}}'
+            self.kubernetes = kubernetes.APIServer(self.dir)
+            return f'kubernetes: {json.dumps(kubernetes.SETTINGS)}'
         return f'embedded: {{path: {self.dir}/store.db}}'
-
-    def start_kubernetes(self, *arguments: str) -> None:
-        self.kubernetes_command = [sys.executable, f'{ROOT}/harness/kubernetes/lab.py', '--dir', f'{self.dir}/lab']
-        subprocess.check_call([*self.kubernetes_command, 'up', '--no-sa-dir', '--no-manifest', '--namespace', 'chaos',
-                               '--cluster', 'chaos', *arguments], stdout=self.log)
 
     def primary(self) -> Member | None:
         """Return the member that reports the primary role, or None unless exactly one does."""
@@ -143,6 +129,6 @@ users: [{{name: pod, user: {{tokenFile: {state}/pods/{member.name}/token}}}}]
         self.stopping.set()
         for member in self.members.values():
             member.may_be_dead = True
-        if self.kubernetes_command:
-            subprocess.call([*self.kubernetes_command, 'down', *(['--keep'] if keep else [])], stdout=self.log)
+        if self.kubernetes:
+            self.kubernetes.stop(keep)
         super().clean(keep)

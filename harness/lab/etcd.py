@@ -16,7 +16,7 @@ from .wait import wait_until
 
 @dataclass
 class Etcd:
-    """A single-node etcd. The same instance can be stopped and started again with its data."""
+    """An etcd member that can be stopped and started again with its data. Without `initial_cluster`, it is the only one."""
     name: str
     data_dir: Path | str
     port: int = field(default_factory=free_port)
@@ -25,6 +25,7 @@ class Etcd:
     peer_host: str = '127.0.0.1'
     binary: Path | str = 'etcd'
     options: Sequence[str] = ()
+    initial_cluster: str = ''
     process: Process | None = field(default=None, init=False)
 
     @property
@@ -32,11 +33,15 @@ class Etcd:
         return f'http://{self.host}:{self.port}'
 
     @property
+    def peer_url(self) -> str:
+        return f'http://{self.peer_host}:{self.peer_port}'
+
+    @property
     def command(self) -> list[str]:
-        peer = f'http://{self.peer_host}:{self.peer_port}'
+        peer = self.peer_url
         return [str(self.binary), f'--name={self.name}', f'--data-dir={self.data_dir}', f'--listen-client-urls={self.url}',
                 f'--advertise-client-urls={self.url}', f'--listen-peer-urls={peer}', f'--initial-advertise-peer-urls={peer}',
-                f'--initial-cluster={self.name}={peer}', *self.options]
+                '--initial-cluster=' + (self.initial_cluster or f'{self.name}={peer}'), *self.options]
 
     def start(self, spawn: Callable[[list[str]], Process], timeout: float = 90) -> None:
         """Start etcd and wait until it is healthy. `spawn` runs the command and determines its user, environment and log."""

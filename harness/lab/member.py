@@ -3,7 +3,6 @@ from __future__ import annotations
 
 import shutil
 import signal
-import time
 
 from . import Failed
 from .ports import free_port
@@ -16,7 +15,6 @@ from .sandbox import Sandbox
 class Member:
     """The files, ports and processes of a member. `may_be_dead` is false while an exit of the agent counts as a failure."""
     scheme, address = 'http', '127.0.0.1'
-    FAULT_GRACE_SECONDS = 8
 
     def __init__(self, cluster: Sandbox, name: str) -> None:
         self.cluster, self.name, self.dir = cluster, name, cluster.dir / name
@@ -25,7 +23,6 @@ class Member:
         self.environment: dict[str, str] = {}
         self.agent: Process | None = None
         self.may_be_dead = True
-        self._faults, self._grace_deadline = 0, 0.0
 
     def configuration(self, scope: str, dcs: str, bootstrap: str, parameters: str = '') -> str:
         """Return patroni.yml. `dcs` is the whole DCS section, and `bootstrap` is the indented body of its section."""
@@ -117,14 +114,3 @@ postgresql:
         except (OSError, ValueError, IndexError):
             return None
         return pid if str(self.data) in command_line(pid) else None
-
-    def begin_fault(self) -> None:
-        """Exempt this member from the split-brain check until a grace period after the matching `end_fault`."""
-        self._faults += 1
-
-    def end_fault(self) -> None:
-        self._faults -= 1
-        self._grace_deadline = time.monotonic() + self.FAULT_GRACE_SECONDS
-
-    def is_exempt(self) -> bool:
-        return self._faults > 0 or time.monotonic() < self._grace_deadline

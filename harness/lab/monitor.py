@@ -5,7 +5,6 @@ import re
 import subprocess
 import threading
 import time
-from pathlib import Path
 
 from . import Failed
 from .cluster import Cluster
@@ -22,13 +21,11 @@ OVERLAP_TOLERANCE = 0.7
 
 
 class MonitoredCluster(Cluster):
-    """Detects split-brain, agent crashes, lost rows and leaked resources. `inspect` also reads `options.max_rss_mb`."""
+    """Detects split-brain, agent crashes, lost rows and leaked resources."""
     heal_timeout = 90
 
     def __init__(self, options: argparse.Namespace) -> None:
         super().__init__(options)
-        self.overlaps = 0
-        self.max_rss = 0.0
         self.lost: set[int] = set()
         self._writable_at = dict.fromkeys(self.members.values(), 0.0)
 
@@ -65,19 +62,12 @@ class MonitoredCluster(Cluster):
         psql.close()
 
     def _watch(self) -> None:
-        exempt_since = violated_since = None
+        violated_since = None
         while not self.stopping.is_set():
             now = time.monotonic()
             writable = [member for member, moment in self._writable_at.items() if now - moment < 0.5]
             names = ' and '.join(member.name for member in writable)
             if len(writable) < 2:
-                if exempt_since:
-                    self.report(f'    two primaries are over after {now - exempt_since:.1f} s')
-                exempt_since = violated_since = None
-            elif any(member.is_exempt() for member in writable):
-                if not exempt_since:
-                    exempt_since, self.overlaps = now, self.overlaps + 1
-                    self.report(f'    two primaries beside a frozen or dead part: {names}')
                 violated_since = None
             else:
                 violated_since = violated_since or now
@@ -121,7 +111,7 @@ class MonitoredCluster(Cluster):
         return time.monotonic() - start
 
     def inspect(self, may_lose: bool) -> None:
-        """Check the rows, processes, logs, connections, slots and memory of a healthy cluster."""
+        """Check the rows, processes, logs, connections and slots of a healthy cluster."""
         if not (leader := self.primary()):
             return
         self.count_rows(leader, may_lose)
@@ -136,10 +126,6 @@ class MonitoredCluster(Cluster):
             slots = member.query('SELECT slot_name FROM pg_replication_slots', 3)
             if slots and set(slots) - set(self.names):
                 raise Failed(f'{member.name} has slots {slots}')
-            rss = int(Path(f'/proc/{member.process.pid}/status').read_text().split('VmRSS:')[1].split()[0]) / 1024
-            self.max_rss = max(rss, self.max_rss)
-            if self.options.max_rss_mb and rss > self.options.max_rss_mb:
-                raise Failed(f'the agent of {member.name} takes {rss:.0f} MB')
 
     def count_rows(self, leader: Member, may_lose: bool) -> None:
         """Add the acknowledged rows that `leader` lacks to `lost`."""
@@ -195,5 +181,4 @@ class MonitoredCluster(Cluster):
             if time.monotonic() > deadline:
                 raise Failed(f'left behind: {left[0]}')
             time.sleep(0.1)
-        self.report(f'well: {len(self.writer.acknowledged)} rows written, {len(self.lost)} lost, {self.overlaps} overlaps, '
-                    f'RSS up to {self.max_rss:.0f} MB')
+        self.report(f'well: {len(self.writer.acknowledged)} rows written, {len(self.lost)} lost')

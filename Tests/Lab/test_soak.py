@@ -1,0 +1,122 @@
+"""Tests of the soak test's generator, checkers and reports that need no cluster."""
+
+import tempfile
+import unittest
+from pathlib import Path
+from xml.etree import ElementTree
+
+from lab import Failed
+from soak.actions import ACTIONS
+from soak.checkers import Period
+from soak.checkers.durability import excuse_for_loss
+from soak.checkers.split_brain import overlaps
+from soak.history import MARKS, ROWS, Finding, History, Span, Term, Write
+from soak.outcome import FAILED, HARNESS_ERROR, PASSED, Outcome
+from soak.pending import issue_of
+from soak.plan import Plan
+from soak.reduction import reduce
+from soak.setup import Setup
+from soak.tables import overlapping_pairs
+from soak.timeline import as_svg
+
+
+def write(member, timeline, time, table=ROWS, duration=0.01):
+    return Write(table, 0, time, time + duration, Term(member, timeline, 'start'), '')
+
+
+def span(action, start=0, end=10, is_disruptive=False):
+    return Span(action, 'fault', 1, start, end, is_disruptive=is_disruptive)
+
+
+class PlanTests(unittest.TestCase):
+    def test_a_seed_determines_the_plan(self):
+        self.assertEqual(Plan.draw(7, 6), Plan.draw(7, 6))
+        self.assertNotEqual(Plan.draw(7, 6), Plan.draw(8, 6))
+        self.assertEqual(Plan.draw(7, 6).episodes[:2], Plan.draw(7, 2).episodes)
+
+    def test_every_action_with_a_weight_is_drawn(self):
+        drawn = {step.action for seed in range(100) for steps in Plan.draw(seed, 6).episodes for step in steps}
+        self.assertEqual(drawn, {name for name, action in ACTIONS.items() if action.weight})
+
+    def test_a_saved_plan_is_loaded_unchanged(self):
+        with tempfile.TemporaryDirectory() as directory:
+            path = Path(directory) / 'plan.json'
+            for seed in range(20):
+                Plan.draw(seed, 3).save(path)
+                self.assertEqual(Plan.load(path), Plan.draw(seed, 3))
+            text = path.read_text()
+            for field, damage in (('"action": "', 'no-'), ('"target": "', 'no-'), ('"seconds": ', '-'), ('"tt', 'x')):
+                path.write_text(text.replace(field, field + damage))
+                with self.assertRaisesRegex(Failed, 'unknown actions|not valid'):
+                    Plan.load(path)
+
+    def test_reduction_keeps_only_the_necessary_steps(self):
+        plan = Plan.draw(3, 6)
+        needed = [plan.episodes[1][0], plan.episodes[4][-1]]
+
+        def first_failing(plans):
+            return next((one for one in plans if all(any(step in steps for steps in one.episodes) for step in needed)), None)
+
+        self.assertEqual(reduce(plan, first_failing).episodes, [[step] for step in needed])
+
+
+class SplitBrainTests(unittest.TestCase):
+    def found(self, *writes):
+        return [(one.older.member, one.newer.member, len(one.writes)) for one in overlaps(History(list(writes)), since=0)]
+
+    def test_a_write_after_the_new_primary_has_begun_is_split_brain(self):
+        self.assertEqual(self.found(write('a', 1, 1), write('b', 2, 2), write('a', 1, 3)), [('a', 'b', 1)])
+
+    def test_a_switchover_and_back_is_not(self):
+        self.assertEqual(self.found(write('a', 1, 1), write('b', 2, 2), write('a', 3, 3)), [])
+
+    def test_a_late_acknowledgement_of_an_earlier_write_is_not(self):
+        self.assertEqual(self.found(write('a', 1, 1), write('a', 1, 1.5, duration=5), write('b', 2, 2)), [])
+
+
+class LossTests(unittest.TestCase):
+    def is_allowed(self, mode, table, *spans):
+        return bool(
+            excuse_for_loss(write('a', 1, 5, table), Period(0, 20, list(spans), None), Setup((), {'synchronous_mode': mode}))
+        )
+
+    def test_a_planned_action_must_lose_nothing(self):
+        for mode in (False, True):
+            for table in (ROWS, MARKS):
+                self.assertFalse(self.is_allowed(mode, table, span('switchover'), span('stall-receiver')))
+
+    def test_a_failure_can_lose_only_asynchronous_commits(self):
+        failure = span('kill-node', is_disruptive=True)
+        self.assertTrue(self.is_allowed(False, ROWS, failure))
+        self.assertTrue(self.is_allowed(True, MARKS, failure))
+        self.assertFalse(self.is_allowed(True, ROWS, failure))
+
+    def test_a_restore_can_discard_only_the_commits_between_its_target_and_its_end(self):
+        for start, until, is_allowed in ((4, 10, True), (6, 10, False), (1, 4, False), (4, 0, False)):
+            self.assertEqual(self.is_allowed(True, ROWS, Span('restore', 'operator', 1, start, discards_until=until)), is_allowed)
+
+    def test_a_refused_failover_must_lose_nothing(self):
+        self.assertTrue(self.is_allowed(True, ROWS, span('failover', is_disruptive=True)))
+        self.assertFalse(self.is_allowed(True, ROWS, span('failover')))
+
+
+class ReportTests(unittest.TestCase):
+    def test_verdicts(self):
+        lost = Finding('lost-commits', 1, '')
+        self.assertEqual(Outcome(1, '', findings=[lost]).verdict, FAILED)
+        self.assertEqual(Outcome(1, '', findings=[lost], errors=['no loop device']).verdict, HARNESS_ERROR)
+        self.assertEqual(Outcome(1, '', findings=[Finding('lost-commits', 1, '', excuse='asynchronous')]).verdict, PASSED)
+
+    def test_a_known_bug_requires_its_circumstances(self):
+        lost, restores = Finding('lost-commits', 1, '', episode=1), [span('restore', 0, 10), span('restore-dcs', 30, 31)]
+        self.assertEqual(issue_of(lost, [*restores, span('back-up-dcs', 20, 21)]), 0)
+        self.assertEqual(issue_of(lost, [*restores, span('back-up-dcs', 5, 6)]), 52)
+
+    def test_only_simultaneous_actions_count_as_a_pair(self):
+        outcome = Outcome(1, '', spans=[span('restart', 0, 2), span('pause', 1, 5), span('reload', 3, 4)])
+        self.assertEqual(overlapping_pairs([outcome]), {('pause', 'restart'): 1, ('pause', 'reload'): 1})
+
+    def test_command_output_stays_text_in_the_image(self):
+        history = History([write('a', 1, 1)], spans=[Span('restart', 'operator', 1, 0, 1, outcome='<script>&')])
+        image = ElementTree.fromstring(as_svg(history, Outcome(1, ''), ['a']))
+        self.assertIn('restart : <script>&', image.itertext())

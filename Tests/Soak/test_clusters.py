@@ -1,0 +1,34 @@
+"""The soak test's fixed seeds, and the proof that its checkers detect a real split-brain. Requires root and a build."""
+
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+from lab import ROOT
+from soak.outcome import Outcome
+
+# One seed for each replication mode.
+SEEDS, EPISODES = '1007,1021,1023', 4
+# An asynchronous cluster.
+UNFENCED_SEED = 1015
+
+
+class ClusterTests(unittest.TestCase):
+    def start(self, *arguments):
+        output = self.enterContext(tempfile.TemporaryDirectory())
+        command = [ROOT / 'scripts/soak', 'run', '--output', output, *map(str, arguments)]
+        return Path(output), self.enterContext(
+            subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        )
+
+    def test_fixed_seeds_pass_and_an_unfenced_primary_fails(self):
+        _, seeds = self.start('--seeds', SEEDS, '--episodes', EPISODES)
+        results, unfenced = self.start('--seeds', UNFENCED_SEED, '--episodes', 1, '--only', 'unfence')
+        report, self_check = seeds.communicate()[0], unfenced.communicate()[0]
+        print(report)
+        self.assertEqual(seeds.returncode, 0)
+        self.assertEqual(unfenced.returncode, 1, self_check)
+        self.assertIn(
+            'split-brain', [finding.kind for finding in Outcome.load(results / str(UNFENCED_SEED)).failures], self_check
+        )

@@ -1,0 +1,138 @@
+"""An operator's commands, each with the check of its effect."""
+
+import contextlib
+import re
+import signal
+import subprocess
+
+from lab.wait import poll
+
+from ..cluster import SCOPE
+from ..node import POSTGRES
+from .registry import OPERATOR, SLOWNESS, Context, Skipped, action
+
+# A stop waits for the faults of its episode.
+STOP_TIMEOUT = 300
+
+
+def _change_leader(context: Context, *arguments: object) -> None:
+    output = context.control(*arguments, SCOPE, '--force').output
+    if re.search(r'failed, details: 4\d\d|^Error: Member .* (already|does not exist)', output, re.MULTILINE):
+        context.span.is_disruptive = False
+    if found := re.search(r'(?:Successfully (?:switched|failed) over to|(?:Switched|Failed) over to) "([^"]+)"', output):
+        # Success means that the member has the leader lock. Its promotion follows, unless another step prevents that.
+        node, start = context.cluster.node(found[1]), context.span.start
+        poll(lambda: context.history.has_event(node.name, 'new timeline', start) or context.is_last_step, 150, 0.3)
+        if not any(span.is_disruptive or span.target == node.name and span.category == SLOWNESS for span in context.other_spans):
+            context.require_event(node, 'new timeline')
+
+
+@action(OPERATOR, weight=4)
+def switchover(context: Context) -> None:
+    candidate = ['--candidate', context.affect(context.replica).name] if context.random.random() < 0.6 else []
+    _change_leader(context, 'switchover', *candidate)
+
+
+@action(OPERATOR, weight=0.7)
+def failover(context: Context) -> None:
+    context.span.is_disruptive = True
+    _change_leader(context, 'failover', '--candidate', context.affect(context.replica).name)
+
+
+@action(OPERATOR, weight=2.5)
+def restart(context: Context) -> None:
+    node = context.affect(context.node)
+    if 'Success: restart' in context.control('restart', SCOPE, node.name, '--force').output:
+        context.require_event(node, 'server start')
+
+
+@action(OPERATOR, is_portable=False)
+def rolling_restart(context: Context) -> None:
+    if context.control('restart', SCOPE, '--rolling', '--timeout', 60, '--force').status == 0:
+        # The command does not restart a member that is absent from the DCS.
+        is_complete = not any(span.is_disruptive or span.action == 'stop-agent' for span in context.other_spans)
+        for node in context.cluster.nodes if is_complete else []:
+            context.require_event(node, 'server start')
+
+
+@action(OPERATOR)
+def reload(context: Context) -> None:
+    """The configuration checker verifies the effect."""
+    node = context.affect(context.node)
+    with context.system.configuration_lock:
+        context.system.reloaded.discard(node.name)
+        node.configuration['postgresql']['parameters']['temp_buffers'] += 1
+        node.write_configuration()
+        if 'Reload request received' in context.control('reload', SCOPE, node.name, '--force').output:
+            context.system.reloaded.add(node.name)
+
+
+@action(OPERATOR, weight=1.2)
+def reinit(context: Context) -> None:
+    node = context.affect(context.replica)
+    # No base backup includes a file with this prefix.
+    marker = node.data / f'pgsql_tmp.soak{context.random.randrange(1 << 30)}'
+    with contextlib.suppress(OSError):
+        marker.touch()
+    # With --wait, Patroni's command waits indefinitely for a member that has failed.
+    wait = ['--wait'] if not context.cluster.is_python and node.is_tested and context.random.random() < 0.7 else []
+    if 'Reinitialize is completed' in context.control('reinit', SCOPE, node.name, '--force', *wait).output:
+        context.require_effect(f'{node.name} has kept its data directory', lambda: not marker.exists(), node)
+
+
+@action(OPERATOR, weight=3.5)
+def edit_config(context: Context) -> None:
+    """Change a parameter that needs a reload, one that needs a restart, or the kind of synchronous replication."""
+    changes: list[tuple[list[str], object]] = [
+        (['postgresql', 'parameters', 'work_mem'], context.random.randrange(2000, 9000)),
+        (['postgresql', 'parameters', 'max_connections'], context.random.randrange(40, 75)),
+        (['synchronous_mode'], context.random.choice(['on', 'quorum'])),
+    ]
+    ((path, value),) = context.random.choices(changes, [4, 4, context.cluster.setup.is_synchronous])
+
+    def is_stored() -> bool:
+        stored: object = context.cluster.read_key('config')
+        if stored is None or context.episode_includes('restore-dcs'):
+            return True
+        for name in path:
+            stored = stored.get(name) if isinstance(stored, dict) else None
+        return stored == value or (stored is True and value == 'on')
+
+    context.span.target = f'{path[-1]}={value}'
+    with context.system.configuration_lock:
+        if context.control('edit-config', SCOPE, '--force', '--quiet', '-s', f'{".".join(path)}={value}').status == 0:
+            context.require_effect('the DCS does not have the new value', is_stored)
+
+
+@action(OPERATOR, weight=1.5)
+def pause(context: Context) -> None:
+    def is_stored() -> bool:
+        stored = context.cluster.read_key('config')
+        return stored is None or bool(stored.get('pause')) or context.episode_includes('restore-dcs', 'pause')
+
+    with context.system.configuration_lock:
+        if 'Success: cluster management is paused' in context.control('pause', SCOPE).output:
+            context.require_effect('the DCS does not have the setting', is_stored)
+    context.wait()
+    with context.system.configuration_lock:
+        context.control('resume', SCOPE)
+
+
+@action(OPERATOR, weight=2)
+def stop_agent(context: Context) -> None:
+    node = context.affect(context.node)
+    if not node.is_agent_running:
+        raise Skipped('the agent is not running')
+    with node.kept_down:
+        try:
+            status = node.signal_agent(signal.SIGTERM).wait(STOP_TIMEOUT)
+        except subprocess.TimeoutExpired:
+            context.system.report('command-hangs', f'the agent of {node.name} did not exit after SIGTERM', node)
+            node.kill()
+            return
+        context.span.outcome = f'exit status {status}'
+        # If no replica has all WAL, the leader keeps its lock. An ordinary failover follows when the lock expires.
+        context.span.is_disruptive = context.cluster.etcd.read_text(f'/service/{SCOPE}/leader') in (None, node.name)
+        if status == 0 and not context.episode_includes('pause', 'restore-dcs', 'kill-agent'):
+            context.require_effect(f'PostgreSQL still runs on {node.name}', lambda: not node.processes(POSTGRES), node)
+        context.wait()

@@ -1,0 +1,153 @@
+"""Failures of processes, hosts, links and disks."""
+
+import contextlib
+import signal
+import time
+from collections.abc import Sequence
+
+from lab.processes import send_signal
+from lab.wait import poll
+
+from ..dcs import EtcdHost
+from ..host import Host
+from ..node import POSTGRES
+from .registry import FAULT, Context, Skipped, action
+
+
+@action(FAULT, weight=3)
+def kill_agent(context: Context) -> None:
+    with (node := context.affect(context.node)).kept_down:
+        node.signal_agent(signal.SIGKILL).wait()
+        context.wait()
+
+
+@action(FAULT, weight=2)
+def kill_postgres(context: Context) -> None:
+    """Kill the postmaster, or a process whose exit makes the postmaster run crash recovery."""
+    node = context.affect(context.node)
+    if not (pids := node.postmasters() if context.random.random() < 0.7 else node.processes('^postgres: .*background writer')):
+        raise Skipped('PostgreSQL is not running')
+    send_signal(pids[0], signal.SIGKILL)
+
+
+@action(FAULT, weight=2)
+def kill_node(context: Context) -> None:
+    """A host without power does not reset its connections either."""
+    with (node := context.affect(context.node)).kept_down, node.isolated():
+        node.kill()
+        context.wait()
+
+
+@action(FAULT, weight=0.7)
+def kill_copy(context: Context) -> None:
+    """Wait for a base backup, a rewind or pgBackRest, and kill that program or its agent."""
+    pattern = r'^\S*(pg_basebackup|pg_rewind|pgbackrest.* (backup|restore))\b'
+    found = poll(
+        lambda: [(node, pids[0]) for node in context.cluster.nodes if (pids := node.processes(pattern))], context.seconds
+    )
+    if not found:
+        raise Skipped('no copy was made')
+    node, pid = found[0]
+    with context.affect(node).kept_down:
+        if context.random.random() < 0.5:
+            send_signal(pid, signal.SIGKILL)
+        else:
+            node.signal_agent(signal.SIGKILL).wait()
+
+
+@action(FAULT)
+def freeze_agent(context: Context) -> None:
+    node = context.affect(context.node)
+    with node.freezing(lambda: [node.agent.pid] if node.agent and node.is_agent_running else []):
+        context.wait()
+
+
+@action(FAULT)
+def freeze_postgres(context: Context) -> None:
+    node = context.affect(context.node)
+    with node.freezing(lambda: node.processes(POSTGRES)):
+        context.wait()
+
+
+@action(FAULT)
+def freeze_node(context: Context) -> None:
+    with (node := context.affect(context.node)).frozen, node.isolated():
+        context.wait()
+
+
+@action(FAULT)
+def isolate_node(context: Context) -> None:
+    with context.affect(context.node).isolated():
+        context.wait()
+
+
+@action(FAULT, weight=1.2)
+def partition(context: Context) -> None:
+    """Separate a node from the DCS, from the other members, or from one of them."""
+    node = context.affect(context.node)
+    others = [other for other in context.cluster.nodes if other is not node]
+    groups: list[Sequence[Host]] = [context.cluster.etcd.hosts, others, [context.random.choice(others)]]
+    hosts = context.random.choice(groups)
+    context.span.outcome = 'from ' + ', '.join(host.name for host in hosts)
+    with node.isolated([host.address for host in hosts]):
+        context.wait()
+
+
+def _etcd_hosts(context: Context) -> list[EtcdHost]:
+    hosts = context.cluster.etcd.hosts
+    chosen = context.random.sample(hosts, context.random.randint(1, len(hosts)))
+    context.span.target = ', '.join(host.name for host in chosen)
+    return chosen
+
+
+@action(FAULT)
+def kill_dcs(context: Context) -> None:
+    with contextlib.ExitStack() as stack:
+        for host in _etcd_hosts(context):
+            stack.enter_context(host.kept_down)
+            host.kill()
+        context.wait()
+
+
+@action(FAULT)
+def freeze_dcs(context: Context) -> None:
+    """Freeze etcd members, or isolate them while they keep running."""
+    is_frozen = context.random.random() < 0.5
+    with contextlib.ExitStack() as stack:
+        for host in _etcd_hosts(context):
+            stack.enter_context(host.frozen if is_frozen else host.isolated())
+        context.wait()
+
+
+@action(FAULT, weight=0.6)
+def lose_disk(context: Context) -> None:
+    node = context.affect(context.node)
+    if context.episode_includes('restore-dcs') or not any(
+        other is not node and (other.is_primary or other.is_streaming) and 'nofailover' not in other.tags
+        for other in context.cluster.nodes
+    ):
+        raise Skipped('no other member could become the leader')
+    with node.kept_down, node.isolated():
+        node.kill()
+        node.erase_disk()
+        context.wait()
+
+
+@action(FAULT, weight=0.7)
+def fill_disk(context: Context) -> None:
+    with context.affect(context.node).disk.full:
+        context.wait()
+
+
+@action(FAULT, weight=0)
+def unfence(context: Context) -> None:
+    """Remove every safeguard from an isolated primary. A run with this action must report split-brain."""
+    node = context.affect(context.cluster.primary or context.node)
+    with node.kept_down, node.isolated():
+        spared = node.processes(POSTGRES)
+        node.signal_agent(signal.SIGSTOP)
+        for pid in set(node.processes()) - set(spared):
+            send_signal(pid, signal.SIGKILL)
+        poll(lambda: any(other.is_primary for other in context.cluster.nodes if other is not node), 4 * context.cluster.setup.ttl)
+        time.sleep(3)
+        node.kill()

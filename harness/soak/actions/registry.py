@@ -1,0 +1,108 @@
+"""The list of actions, and the context in which one runs."""
+
+from __future__ import annotations
+
+import random
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from lab.wait import poll
+
+from ..cluster import Result
+from ..history import Span
+from ..node import Node
+from ..setup import Setup
+from ..system import System
+
+OPERATOR, FAULT, SLOWNESS, LOAD = 'operator', 'fault', 'slowness', 'load'
+
+
+class Skipped(Exception):
+    """The action is not possible in the cluster's current state."""
+
+
+class Context:
+    """`node` is the member that the schedule has selected, and `replica` is the selected replica in any case."""
+
+    def __init__(self, system: System, span: Span, node: Node, replica: Node, seconds: float, seed: int) -> None:
+        self.system, self.cluster, self.history, self.span = system, system.cluster, system.history, span
+        self.node, self.replica, self.seconds, self.random = node, replica, seconds, random.Random(seed)
+
+    def affect(self, node: Node) -> Node:
+        """Record the action's target. Slowness on the primary is allowed to cause a failover."""
+        self.span.target = node.name
+        self.span.is_disruptive |= self.span.category == SLOWNESS and not node.is_streaming
+        return node
+
+    def wait(self) -> None:
+        """Let the fault last for the scheduled time."""
+        time.sleep(self.seconds)
+
+    def control(self, *arguments: object) -> Result:
+        """Run patronictl, and record its last line as the outcome."""
+        result = self.cluster.control(arguments)
+        lines = [line for line in result.output.splitlines() if line.strip() and line[0] not in '+| ']
+        self.span.outcome = f'{self.span.outcome} {" / ".join(lines[-2:])[:240]}'.strip()
+        if result.status is None:
+            self.system.report('command-hangs', f'"patronictl {arguments[0]}" did not exit')
+        return result
+
+    def require_effect(self, effect: str, is_present: Callable[[], object], *nodes: Node) -> None:
+        """Report a finding unless the effect of a successful command is present. The observation can lag by a few seconds."""
+        if not poll(is_present, 15, 0.3):
+            self.system.report('no-effect', f'{self.span.action} reported success, but {effect}', *nodes)
+
+    def require_event(self, node: Node, event: str) -> None:
+        self.require_effect(
+            f'{node.name} logged no {event}', lambda: self.history.has_event(node.name, event, self.span.start), node
+        )
+
+    @property
+    def other_spans(self) -> list[Span]:
+        """The other steps of this episode that have started."""
+        return [span for span in self.history.spans if span is not self.span and span.episode == self.span.episode]
+
+    @property
+    def is_last_step(self) -> bool:
+        """Whether all other steps have ended, except for those of the same action."""
+        return all(span.end or span.action == self.span.action for span in self.other_spans)
+
+    def episode_includes(self, *actions: str) -> bool:
+        return any(span.action in actions for span in self.other_spans)
+
+
+Function = Callable[[Context], None]
+
+
+@dataclass(frozen=True)
+class Action:
+    """An action with weight 0 runs only on request. `is_portable` is false if Patroni lacks the command."""
+
+    name: str
+    category: str
+    run: Function
+    weight: float
+    requires: Callable[[Setup], bool]
+    is_portable: bool
+    runs_alone: bool
+
+
+ACTIONS: dict[str, Action] = {}
+
+
+def action(
+    category: str,
+    weight: float = 1,
+    requires: Callable[[Setup], bool] = lambda _: True,
+    is_portable: bool = True,
+    runs_alone: bool = False,
+) -> Callable[[Function], Function]:
+    """Register a function as an action. The function returns when it has ended its fault or its command has exited."""
+
+    def register(function: Function) -> Function:
+        name = function.__name__.replace('_', '-')
+        ACTIONS[name] = Action(name, category, function, weight, requires, is_portable, runs_alone)
+        return function
+
+    return register

@@ -1,0 +1,188 @@
+"""The benchmarks of docs/performance.md. Each repeats one fault on a cluster, with the soak test's clients and checkers."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import json
+import random
+import statistics
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+from lab import Failed
+from lab.network import Impairment
+from lab.wait import wait_until
+
+from .checkers import Period
+from .cluster import SCOPE
+from .history import MARKS, ROWS
+from .outcome import Outcome
+from .programs import Programs
+from .run import Run, running
+from .schedule import REPLICA, Step
+from .setup import MemberSetup, Setup
+from .worker import record
+
+MODES: dict[str, dict[str, object]] = {
+    'off': {},
+    'on': {'synchronous_mode': True},
+    'quorum': {'synchronous_mode': 'quorum'},
+    'always': {'sealed_failover': 'always'},
+}
+Row = dict[str, object]
+
+
+def _spread(values: Sequence[float]) -> str:
+    return f'{statistics.median(values):.1f} s ({max(values):.1f})' if values else ''
+
+
+def _safety(run: Run) -> Row:
+    findings = run.history.findings
+    return {
+        'Split-brain': sum(finding.kind == 'split-brain' for finding in findings),
+        'Commits': len(run.history.writes_between(0, run.history.now, ROWS)),
+        'Lost': sum(finding.count for finding in findings if finding.kind == 'lost-commits'),
+    }
+
+
+def _play(run: Run, step: Step) -> Period:
+    if not run.play([step]):
+        raise Failed('the cluster did not recover')
+    return run.periods[-1]
+
+
+def _downtime(run: Run, start: float, end: float) -> float:
+    return max(after - before for before, after in run.history.gaps(start, end, minimum=0))
+
+
+def _wait_for_successors(run: Run) -> None:
+    """A sealed failover is possible only when the leader has listed the replicas."""
+    wait_until('the cluster is ready for a failover', lambda: run.cluster.control(['ready', SCOPE]).status == 0, 120, 1)
+
+
+def failover(run: Run, options: argparse.Namespace, generator: random.Random) -> Row:
+    """Apply one action to the primary repeatedly."""
+    downtimes, last_writes, first_writes = [], [], []
+    for _ in range(options.trials):
+        _wait_for_successors(run)
+        period = _play(run, Step(options.action, options.seconds, delay=generator.uniform(1, 1 + options.loop_wait)))
+        span = period.spans[0]
+        downtimes.append(_downtime(run, span.start, period.end))
+        marks = run.history.writes_between(span.start, period.end, MARKS)
+        if elsewhere := [write.acknowledged - span.start for write in marks if write.term.member != span.target]:
+            first_writes.append(min(elsewhere))
+            last_writes.append(max((write.sent - span.start for write in marks if write.term.member == span.target), default=0))
+    return {
+        'Trials': options.trials,
+        'Failovers': len(first_writes),
+        'Write downtime': _spread(downtimes),
+        'Last write on the old primary': _spread([max(0, time) for time in last_writes]),
+        'First write on the new primary': _spread(first_writes),
+        **_safety(run),
+    }
+
+
+def false_alarms(run: Run, options: argparse.Namespace, generator: random.Random) -> Row:
+    """Restart replicas on a bad network. No member may be promoted."""
+    history, network = run.history, run.cluster.network
+    start, restarts = history.now, 0
+    with contextlib.ExitStack() as stack:
+        for address in network.addresses:
+            stack.enter_context(network.impaired(Impairment(address, delay=0.2, loss=0.05)))
+        while history.now < start + options.seconds:
+            _play(
+                run,
+                Step(
+                    generator.choice(['kill-agent', 'stop-agent', 'restart']),
+                    generator.uniform(0, 5),
+                    delay=generator.uniform(5, 20),
+                    target=REPLICA,
+                    replica=generator.randrange(2),
+                ),
+            )
+            restarts += 1
+    if promotions := sum(event.name == 'new timeline' and event.time > start for event in history.events):
+        run.system.report('needless-failover', f'{promotions} members were promoted')
+    return {
+        'Minutes': f'{(history.now - start) / 60:.0f}',
+        'Replica restarts': restarts,
+        'Promotions': promotions,
+        'Longest write stall': f'{_downtime(run, start, history.now):.1f} s',
+        **_safety(run),
+    }
+
+
+def forecasts(run: Run, options: argparse.Namespace, generator: random.Random) -> Row:
+    """Change settings at random, make the leader fail or run `patronictl drill`, and compare the result with the forecast."""
+    cluster, correct, refused = run.cluster, 0, 0
+    for _ in range(options.trials):
+        settings = {
+            'ttl': generator.choice([25, 30]),
+            'loop_wait': generator.choice([1, 2, 5]),
+            'retry_timeout': 5,
+            'sealed_failover': generator.random() < 0.7,
+        }
+        barred = generator.choice([None, None, *cluster.replicas])
+        for node in cluster.nodes:
+            node.configuration['tags'] = {'nofailover': node is barred, 'nosync': node is barred}
+            node.write_configuration()
+            node.request('reload', 'POST', {})
+        cluster.nodes[0].request('config', 'PATCH', settings)
+        leader = _play(run, Step('why', delay=11)).primary
+        assert leader
+        known = len(run.history.findings)
+        if generator.random() < 1 / 3:
+            for surprise in _crash(run, leader.name):
+                run.system.report('wrong-forecast', f'after the failure of {leader.name}, {surprise}')
+        elif not _play(run, Step('drill', seed=generator.randrange(1 << 30))).spans:
+            refused += 1
+            continue
+        correct += not any(finding.kind == 'wrong-forecast' for finding in run.history.findings[known:])
+    return {'Drills': options.trials - refused, 'As forecast': correct, 'Refused': refused}
+
+
+def _crash(run: Run, leader: str) -> list[str]:
+    forecast = json.loads(run.cluster.control(['what-if', leader, 'dies', '-f', 'json']).output)
+    longest, lost_before = forecast.get('seconds_without_writes', {'most': 0})['most'], _safety(run)['Lost']
+    period = _play(run, Step('kill-node', longest + 3))
+    problems = {
+        'another member became the leader': period.primary
+        and period.primary.name not in (forecast['next_leaders'] + forecast['next_leaders_if_ahead'] or [leader]),
+        'the failover took longer': forecast['next_leaders'] and _downtime(run, period.start, period.end) > longest,
+        'commits were lost': _safety(run)['Lost'] != lost_before and not forecast['bytes_lost']['at_most'],
+    }
+    return [text for text, is_true in problems.items() if is_true]
+
+
+BENCHMARKS: dict[str, Callable[[Run, argparse.Namespace, random.Random], Row]] = {
+    'failover': failover,
+    'false-alarms': false_alarms,
+    'forecasts': forecasts,
+}
+
+
+def measure(options: argparse.Namespace, programs: Programs, directory: Path) -> None:
+    """Measure one DCS, mode and action, and save the row and the outcome."""
+    settings = {
+        'ttl': options.ttl,
+        'loop_wait': options.loop_wait,
+        'retry_timeout': (options.ttl - options.loop_wait) // 2,
+        **MODES[options.mode],
+        **({'sealed_failover_silence': options.silence} if options.silence else {}),
+    }
+    # On Kubernetes, a member must have the name of its pod.
+    setup = Setup(
+        tuple(MemberSetup(f'{SCOPE}-{number}') for number in range(3)), settings, options.dcs, int(options.dcs == 'etcd3')
+    )
+    outcome = Outcome(options.seed, str(setup))
+    with running(setup, programs, options.seed, directory, interval=0.03, writers=options.writers) as run:
+        try:
+            if not run.start():
+                raise Failed(str(run.history.findings[-1]))
+            row = BENCHMARKS[options.benchmark](run, options, random.Random(options.seed))
+        finally:
+            record(run, outcome, directory)
+            outcome.save(directory)
+    action = {'Action': options.action} if options.benchmark == 'failover' else {}
+    (directory / 'row.json').write_text(json.dumps({'DCS': options.dcs, 'Mode': options.mode, **action, **row}))

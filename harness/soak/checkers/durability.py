@@ -1,0 +1,116 @@
+"""Acknowledged commits must survive, and must reach the logical consumer."""
+
+from collections import defaultdict
+
+from lab.wait import poll
+
+from ..history import MARKS, ROWS, Term, Write
+from ..node import Node
+from ..setup import Setup
+from ..system import System
+from .base import Checker, Period
+
+
+def excuse_for_loss(write: Write, period: Period, setup: Setup) -> str:
+    """Return why the manual allows the loss of a commit, or an empty string."""
+    if any(span.action == 'restore' and span.start < write.acknowledged < span.discards_until for span in period.spans):
+        return 'the operator restored an earlier state'
+    if period.has_forced_failover:
+        return 'the operator forced a failover'
+    if (write.table == MARKS or not setup.is_synchronous) and period.has_failure:
+        return 'an asynchronous commit before a failure'
+    if period.includes('restore-dcs') and any(span.is_disruptive and span.action != 'restore-dcs' for span in period.spans):
+        return 'a member failed during a restore of the DCS'
+    return ''
+
+
+def stored_ids(primary: Node, tables: tuple[str, ...]) -> set[int]:
+    with primary.session(120) as session:
+        ((ids,),) = session.query(
+            f"SELECT string_agg(id::text, ',') FROM ({' UNION ALL '.join(f'TABLE {t}' for t in tables)}) ids"
+        )
+    return {int(row) for row in ids.split(',') if row}
+
+
+class Durability(Checker):
+    def __init__(self, system: System) -> None:
+        super().__init__(system)
+        self._lost: set[int] = set()
+
+    def check(self, period: Period) -> None:
+        if not period.primary:
+            return
+        acknowledged = list(self.history.writes)
+        stored = stored_ids(period.primary, (ROWS, MARKS))
+        groups: dict[tuple[Term, str, str], list[Write]] = defaultdict(list)
+        for write in acknowledged:
+            if write.id not in stored and write.id not in self._lost:
+                self._lost.add(write.id)
+                groups[write.term, write.table, excuse_for_loss(write, period, self.setup)].append(write)
+        leaders = self.history.writers_between(period.start, period.end)
+        for (term, table, excuse), writes in groups.items():
+            self.system.report(
+                'lost-commits' if table == ROWS else 'lost-local-commits',
+                f'{len(writes)} commits that {term.member} acknowledged on timeline {term.timeline} are missing',
+                *map(self.cluster.node, leaders),
+                excuse=excuse,
+                count=len(writes),
+                time=writes[0].acknowledged,
+            )
+
+
+class StrictMode(Checker):
+    """In strict mode, no commit is acknowledged without a standby, even if no failure reveals that."""
+
+    def check(self, period: Period) -> None:
+        writes = [write for write in self.history.writes_between(period.start, period.end, ROWS) if write.standby_names == '']
+        if self.setup.is_strict and writes:
+            member = writes[0].term.member
+            self.system.report(
+                'asynchronous-commits',
+                f'{member} acknowledged {len(writes)} commits in strict mode while synchronous_standby_names was empty',
+                self.cluster.node(member),
+                time=writes[0].sent,
+            )
+
+
+class LogicalDelivery(Checker):
+    def __init__(self, system: System) -> None:
+        super().__init__(system)
+        self._checked_until = system.history.now
+
+    def check(self, period: Period) -> None:
+        consumer = self.system.consumer
+        if not consumer or not period.primary:
+            return
+        since, self._checked_until = self._checked_until, period.end
+        poll(lambda: (consumer.read_at or 0) > period.end or consumer.has_lost_slot, 90, 0.5)
+        if (consumer.read_at or 0) <= period.end:
+            self.system.report(
+                'consumer-stopped',
+                f'the slot on {period.primary.name} cannot be read: {consumer.error}',
+                period.primary,
+                excuse='the consumer got an error' if consumer.has_lost_slot else '',
+            )
+            # An operator would resynchronize the consumer from a new slot, which the agent creates.
+            period.primary.query("SELECT pg_drop_replication_slot('consumer')")
+            consumer.wait_until_ready()
+            self._checked_until = self.history.now
+            return
+        unread = stored_ids(period.primary, (ROWS,)) - consumer.received
+        if missed := [write for write in self.history.writes_between(since, period.end, ROWS) if write.id in unread]:
+            leaders = self.history.writers_between(period.start, period.end)
+            cause = (
+                'after a restore'
+                if period.includes('restore')
+                else 'after the promotion of a replica without the slot'
+                if any(self.history.has_event(name, 'promoted without the slot', since) for name in leaders)
+                else 'although the replicas had the slot'
+            )
+            self.system.report(
+                'consumer-gap',
+                f'the consumer missed {len(missed)} commits from row {missed[0].id} on without an error {cause}',
+                *map(self.cluster.node, leaders),
+                count=len(missed),
+                time=missed[0].acknowledged,
+            )

@@ -1,0 +1,52 @@
+"""Two servers must never accept writes at the same time."""
+
+from collections.abc import Iterator
+from itertools import permutations
+from typing import NamedTuple
+
+from ..history import History, Term, Write
+from .base import Checker, Period
+
+# A host that resumes can accept writes for this many seconds, until its fencer is scheduled (docs/safety.md).
+RESUME_TOLERANCE = 2.0
+
+
+class Overlap(NamedTuple):
+    """`writes` were sent to the older primary after the newer one had acknowledged its first commit."""
+
+    older: Term
+    newer: Term
+    writes: list[Write]
+
+
+def overlaps(history: History, since: float) -> Iterator[Overlap]:
+    terms = history.terms()
+    for older, newer in permutations(terms, 2):
+        if older.member != newer.member and terms[older][0] < terms[newer][0] < terms[older][1] and terms[newer][1] > since:
+            writes = [write for write in history.writes if write.term == older and write.sent > max(terms[newer][0], since)]
+            if writes:
+                yield Overlap(older, newer, writes)
+
+
+class SplitBrain(Checker):
+    def check(self, period: Period) -> None:
+        for older, newer, writes in overlaps(self.history, period.start):
+            first, last = min(write.sent for write in writes), max(write.sent for write in writes)
+            self.system.report(
+                'split-brain',
+                f'{older.member} accepted {len(writes)} writes within {last - first:.1f} s after {newer.member} '
+                'had become the primary',
+                self.cluster.node(older.member),
+                self.cluster.node(newer.member),
+                excuse=self._excuse(period, older, writes),
+                time=first,
+            )
+
+    @staticmethod
+    def _excuse(period: Period, older: Term, writes: list[Write]) -> str:
+        freezes = [span for span in period.spans if span.action == 'freeze-node' and span.target == older.member]
+        if all(any(span.start - 1 < write.sent < span.end + RESUME_TOLERANCE for span in freezes) for write in writes):
+            return 'a frozen host resumed before its fencer was scheduled'
+        if period.includes('pause') and period.has_forced_failover:
+            return 'the operator promoted a member in maintenance mode'
+        return ''

@@ -1,0 +1,133 @@
+"""The record of a run, from which the checkers and the reports work. All times are seconds since the start of the run."""
+
+from __future__ import annotations
+
+import time
+from dataclasses import dataclass, field
+from itertools import pairwise
+from typing import NamedTuple
+
+# Commits to ROWS use the cluster's replication mode. Commits to MARKS use synchronous_commit=local.
+ROWS, MARKS = 'rows', 'marks'
+# A shorter interval between two commits is not counted as write downtime.
+MINIMUM_GAP = 1.0
+
+
+class Term(NamedTuple):
+    """A period in which one server is a primary without interruption."""
+
+    member: str
+    timeline: int
+    postmaster_start: str
+
+
+class Write(NamedTuple):
+    """An acknowledged commit. `standby_names` is the session's synchronous_standby_names, or None if it is unknown."""
+
+    table: str
+    id: int
+    sent: float
+    acknowledged: float
+    term: Term
+    standby_names: str | None
+
+
+class Event(NamedTuple):
+    """A log line or a change of a server's state."""
+
+    time: float
+    member: str
+    name: str
+
+
+@dataclass
+class Span:
+    """One execution of an action.
+
+    `is_disruptive` marks a failure that is allowed to cause a failover. `has_run` is false if the action was skipped.
+    `discards_until` is the time up to which a restore is allowed to discard commits.
+    """
+
+    action: str
+    category: str
+    episode: int
+    start: float
+    end: float = 0
+    target: str = ''
+    outcome: str = ''
+    is_disruptive: bool = False
+    has_run: bool = True
+    discards_until: float = 0
+
+    def overlaps(self, start: float, end: float) -> bool:
+        return self.start < end and start < self.end
+
+
+@dataclass
+class Finding:
+    """A violation. `excuse` is set if the manual allows it, and `issue` if it is a known bug in pending.py."""
+
+    kind: str
+    time: float
+    detail: str
+    excuse: str = ''
+    count: int = 1
+    episode: int = 0
+    issue: int = 0
+
+    @property
+    def is_failure(self) -> bool:
+        return not self.excuse and not self.issue
+
+    def __str__(self) -> str:
+        note = f' (allowed: {self.excuse})' if self.excuse else f' (known bug, issue {self.issue})' if self.issue else ''
+        return f'{self.kind}: {self.detail}{note}'
+
+
+@dataclass
+class History:
+    """Threads only append to the lists."""
+
+    writes: list[Write] = field(default_factory=list)
+    events: list[Event] = field(default_factory=list)
+    spans: list[Span] = field(default_factory=list)
+    findings: list[Finding] = field(default_factory=list)
+    origin: float = field(default_factory=time.monotonic)
+
+    @property
+    def now(self) -> float:
+        return time.monotonic() - self.origin
+
+    def record_event(self, member: str, name: str) -> None:
+        self.events.append(Event(self.now, member, name))
+
+    def has_event(self, member: str, name: str, since: float) -> bool:
+        return any(event.member == member and event.name == name and event.time >= since for event in self.events)
+
+    def writes_between(self, start: float, end: float, table: str | None = None) -> list[Write]:
+        return [write for write in self.writes if start <= write.acknowledged <= end and table in (None, write.table)]
+
+    def writers_between(self, start: float, end: float) -> set[str]:
+        """Return the members that have acknowledged a commit in an interval."""
+        return {write.term.member for write in self.writes_between(start, end)}
+
+    def leaders(self, since: float) -> set[str]:
+        """Return the members that have accepted writes since a time, and the last one before it."""
+        earlier = [write for write in self.writes if write.acknowledged < since]
+        return {write.term.member for write in earlier[-1:]} | self.writers_between(since, self.now)
+
+    def has_committed_since(self, moment: float) -> bool:
+        return any(write.table == ROWS and write.sent > moment for write in self.writes[-200:])
+
+    def terms(self) -> dict[Term, tuple[float, float]]:
+        """Return the first and the last time at which each term certainly accepted writes."""
+        periods: dict[Term, tuple[float, float]] = {}
+        for write in self.writes:
+            first, last = periods.get(write.term, (write.acknowledged, write.sent))
+            periods[write.term] = min(first, write.acknowledged), max(last, write.sent)
+        return periods
+
+    def gaps(self, start: float, end: float, minimum: float = MINIMUM_GAP) -> list[tuple[float, float]]:
+        """Return the intervals without an acknowledged commit to ROWS."""
+        times = [start, *sorted(write.acknowledged for write in self.writes_between(start, end, ROWS)), end]
+        return [(before, after) for before, after in pairwise(times) if after - before > minimum]

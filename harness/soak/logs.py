@@ -1,0 +1,59 @@
+"""Turns the members' log lines into events."""
+
+import contextlib
+import re
+import threading
+from collections.abc import Sequence
+
+from lab.monitor import SUSPICIOUS
+
+from .history import Finding, History
+from .node import Node
+
+# PostgreSQL or a wrapper script writes these lines, so they are evidence that does not depend on the agent.
+EVENTS = {
+    name: re.compile(pattern)
+    for name, pattern in {
+        'shutdown request': r'LOG:  received \w+ shutdown request',
+        'shutdown checkpoint': r'LOG:  shutting down',
+        'server start': r'LOG:  starting PostgreSQL',
+        'checkpoint': r'LOG:  checkpoint starting: .*force',
+        'promotion request': r'LOG:  received promote request',
+        'new timeline': r'LOG:  selected new timeline ID',
+        'reload': r'LOG:  received SIGHUP',
+        'streaming': r'LOG:  started streaming WAL',
+        'on_reload': r'soak: on_reload',
+        'postmaster launch': r'soak: starting postgres',
+        'copy': r'soak: starting pg(_basebackup|_rewind|backrest)',
+    }.items()
+}
+
+
+class LogFollower(threading.Thread):
+    """`longest_delay` is the longest time for which this thread was not scheduled, and shows an overloaded machine."""
+
+    def __init__(self, nodes: Sequence[Node], history: History) -> None:
+        super().__init__(daemon=True)
+        self._nodes, self._history, self._stopping = nodes, history, threading.Event()
+        self.longest_delay = 0.0
+
+    def run(self) -> None:
+        with contextlib.ExitStack() as stack:
+            files = {node: stack.enter_context(node.log.open('rb')) for node in self._nodes}
+            incomplete, last = dict.fromkeys(self._nodes, b''), self._history.now
+            while not self._stopping.wait(0.1):
+                self.longest_delay, last = max(self.longest_delay, self._history.now - last), self._history.now
+                for node, file in files.items():
+                    *lines, incomplete[node] = (incomplete[node] + file.read()).split(b'\n')
+                    for line in lines:
+                        self._examine(node, line.decode(errors='replace'))
+
+    def _examine(self, node: Node, line: str) -> None:
+        for name, pattern in EVENTS.items():
+            if pattern.search(line):
+                self._history.record_event(node.name, name)
+        if node.is_tested and SUSPICIOUS.search(line):
+            self._history.findings.append(Finding('internal-error', self._history.now, f'{node.name} logged: {line[:200]}'))
+
+    def stop(self) -> None:
+        self._stopping.set()

@@ -1,0 +1,61 @@
+"""The directories of the programs that a run uses."""
+
+from __future__ import annotations
+
+import argparse
+import os
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from lab import ROOT, Failed
+
+from .setup import PATRONI, PREVIOUS, TESTED, Setup
+
+
+@dataclass(frozen=True)
+class Programs:
+    """`directories` maps each available program to the directory with its `patroni` and `patronictl`."""
+
+    directories: dict[str, Path]
+    newest_postgres: Path | None = None
+
+    @staticmethod
+    def add_options(parser: argparse.ArgumentParser) -> None:
+        parser.add_argument(
+            '--build',
+            type=Path,
+            default=os.environ.get('BUILD', ROOT / '.build/debug'),
+            metavar='DIR',
+            help='the programs under test, which can be those of Patroni (default: $BUILD or .build/debug)',
+        )
+        parser.add_argument('--previous', type=Path, metavar='DIR', help='the previous release, for mixed clusters')
+        parser.add_argument('--patroni', type=Path, metavar='DIR', help="Patroni's programs, for mixed clusters")
+        parser.add_argument('--newest-postgres', type=Path, metavar='DIR', help='the programs of the newest PostgreSQL')
+
+    @staticmethod
+    def from_options(options: argparse.Namespace) -> Programs:
+        given = {TESTED: options.build, PREVIOUS: options.previous, PATRONI: options.patroni}
+        programs = Programs(
+            {name: path.resolve() for name, path in given.items() if path},
+            options.newest_postgres and options.newest_postgres.resolve(),
+        )
+        required = [path / name for path in programs.directories.values() for name in ('patroni', 'patronictl')]
+        for path in required + ([programs.newest_postgres / 'postgres'] if programs.newest_postgres else []):
+            if not os.access(path, os.X_OK):
+                raise Failed(f'"{path}" is not an executable file')
+        return programs
+
+    @property
+    def arguments(self) -> list[str]:
+        """The options that select these programs."""
+        paths = {**self.directories, 'newest-postgres': self.newest_postgres}
+        return [f'--{"build" if name == TESTED else name}={path}' for name, path in paths.items() if path]
+
+    def is_python(self, program: str = TESTED) -> bool:
+        with (self.directories[program] / 'patroni').open('rb') as file:
+            return b'python' in file.readline(200)
+
+    def adapt(self, setup: Setup) -> Setup:
+        """Return the setup that these programs can run."""
+        adapted = setup.for_patroni() if self.is_python() else setup.with_programs(set(self.directories))
+        return adapted if self.newest_postgres else replace(adapted, uses_newest_postgres=False)

@@ -1,0 +1,171 @@
+"""One cluster that goes through a schedule."""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+import time
+import traceback
+from collections.abc import Iterator
+from pathlib import Path
+
+from lab import Failed
+from lab.wait import poll, wait_until
+
+from .actions import ACTIONS, FAULT, Context, Skipped
+from .checkers import CHECKERS, Checker, Period
+from .cluster import SCOPE, Cluster
+from .consumer import Consumer
+from .history import Event, History, Span
+from .logs import LogFollower
+from .node import Node
+from .pending import issue_of
+from .programs import Programs
+from .recovery import Recovery
+from .schedule import PRIMARY, TRIGGER, Episode, Step
+from .setup import Setup
+from .system import System
+from .workload import Workload
+
+# An episode that takes longer has a step that cannot end.
+EPISODE_TIMEOUT = 900
+
+
+class Run:
+    """Findings are bugs in the product. Exceptions and the entries of `errors` are caused by the harness or the host."""
+
+    def __init__(self, cluster: Cluster, history: History, interval: float, writers: int) -> None:
+        self.cluster, self.history = cluster, history
+        self.system = System(cluster, history, Workload(cluster, history, interval, writers))
+        self.logs, self.recovery = LogFollower(cluster.nodes, history), Recovery(self.system)
+        self.periods: list[Period] = []
+        self.errors: list[str] = []
+        self._checkers: list[Checker] = []
+        self._classified = 0
+
+    def start(self) -> bool:
+        """Create the cluster and start the workload. Return whether the cluster has become healthy."""
+        first = self.cluster.nodes[0]
+        self.logs.start()
+        first.start()
+        wait_until('the first member is the primary', lambda: first.request('primary')[0] == 200, 300, 0.5)
+        with (first.data / 'postgresql.base.conf').open('a') as file:
+            file.write("include_if_exists '../../overrides.conf'\n")
+        self.system.workload.create_schema(first)
+        self.system.workload.start()
+        if problem := self.recovery.wait(240):
+            self.system.report('no-recovery', f'after the bootstrap, {problem.text}', problem.node or first)
+            return False
+        if self.cluster.setup.has_backups:
+            self._set_up_backups()
+        if self.cluster.setup.has_consumer:
+            self._start_consumer()
+        if self.cluster.etcd.hosts:
+            wait_until('etcd has a backup', self.cluster.etcd.back_up, 120)
+        self._checkers = [checker(self.system) for checker in CHECKERS]
+        return True
+
+    def _set_up_backups(self) -> None:
+        repository = self.cluster.dir / 'volatile/repository'
+        repository.mkdir()
+        repository.chmod(0o777)
+        # The command is refused while a replica restarts to copy a logical slot.
+        wait_until(
+            'backups are set up',
+            lambda: self.cluster.control(['backup', 'setup', SCOPE, '--repo', repository, '--force']).status == 0,
+            240,
+            5,
+        )
+
+    def _start_consumer(self) -> None:
+        consumer = self.system.consumer = Consumer(self.cluster, self.history)
+        consumer.start()
+        if not consumer.wait_until_ready() or self.recovery.wait():
+            self.system.report('consumer-stopped', 'after the bootstrap, a member has no usable slot', self.cluster.nodes[0])
+
+    def play(self, episode: Episode) -> bool:
+        """Run the steps, wait for the recovery and run the checkers. Return whether the run can continue."""
+        number, start, threads = len(self.periods) + 1, self.history.now, []
+        for step in episode:
+            event = self._wait_for_trigger(step)
+            threads.append(threading.Thread(target=self._perform, args=(step, number, event), daemon=True))
+            threads[-1].start()
+        # Like a service manager, the harness restarts an agent that has exited.
+        while any(thread.is_alive() for thread in threads):
+            if self.history.now > start + EPISODE_TIMEOUT:
+                raise Failed(f'a step of episode {number} did not end')
+            for node in self.cluster.nodes:
+                if not node.is_exit_expected:
+                    node.start()
+            time.sleep(0.5)
+        has_recovered = self.recovery.recover(number, self._spans(number))
+        period = Period(start, self.history.now, self._spans(number), self.cluster.primary if has_recovered else None)
+        self.periods.append(period)
+        for checker in self._checkers:
+            checker.check(period)
+        if has_recovered and period.includes('restore'):
+            # With tablespaces, the previous data would prevent a reinitialization.
+            self.cluster.control(['restore', SCOPE, '--delete-previous', '--force'])
+        self.classify_findings()
+        return has_recovered
+
+    def classify_findings(self) -> None:
+        actions = [span for span in self.history.spans if span.has_run]
+        findings = self.history.findings[self._classified :]
+        self._classified += len(findings)
+        for finding in findings:
+            finding.episode = len(self.periods)
+            finding.issue = 0 if finding.excuse or self.cluster.is_python else issue_of(finding, actions)
+
+    def _spans(self, episode: int) -> list[Span]:
+        return [span for span in self.history.spans if span.episode == episode and span.has_run]
+
+    def _wait_for_trigger(self, step: Step) -> Event | None:
+        if not step.events:
+            time.sleep(step.delay)
+            return None
+        index = len(self.history.events) + step.events - 1
+        return poll(lambda: next(iter(self.history.events[index:]), None), step.delay, 0.02)
+
+    def _select(self, step: Step, event: Event | None) -> tuple[Node, Node]:
+        """Return the step's target and its replica. Without a primary, the last one counts."""
+        primary = self.cluster.primary or self.cluster.node(self.history.writes[-1].term.member)
+        replicas = [node for node in self.cluster.nodes if node is not primary]
+        replica = replicas[step.replica % len(replicas)]
+        if step.target == TRIGGER and event:
+            return self.cluster.node(event.member), replica
+        return primary if step.target == PRIMARY else replica, replica
+
+    def _perform(self, step: Step, episode: int, event: Event | None) -> None:
+        action = ACTIONS[step.action]
+        span = Span(action.name, action.category, episode, self.history.now, is_disruptive=action.category == FAULT)
+        self.history.spans.append(span)
+        try:
+            if self.cluster.is_python and not action.is_portable:
+                raise Skipped('Patroni lacks this command')
+            action.run(Context(self.system, span, *self._select(step, event), step.seconds, step.seed))
+        except Skipped as reason:
+            span.has_run, span.is_disruptive, span.outcome = False, False, f'skipped: {reason}'
+        except Exception:  # noqa: BLE001
+            self.errors.append(f'{step}: {traceback.format_exc()}')
+        finally:
+            span.end = self.history.now
+
+    def stop(self) -> None:
+        self.system.workload.stop()
+        self.logs.stop()
+        if self.system.consumer:
+            self.system.consumer.stop()
+
+
+@contextlib.contextmanager
+def running(
+    setup: Setup, programs: Programs, seed: int, directory: Path, interval: float = 0.15, writers: int = 2
+) -> Iterator[Run]:
+    """Provide a run, and save its logs to `directory` at the end. A process can do this only once."""
+    with contextlib.ExitStack() as cleanup:
+        cluster = Cluster(setup, programs, seed, cleanup)
+        run = Run(cluster, History(), interval, writers)
+        cleanup.callback(cluster.save_logs, directory)
+        cleanup.callback(run.stop)
+        yield run

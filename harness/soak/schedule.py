@@ -1,0 +1,86 @@
+"""The episodes of a run, as drawn from a seed."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+
+from .actions import ACTIONS, FAULT, OPERATOR, Action
+from .setup import Setup
+
+PRIMARY, REPLICA, TRIGGER = 'primary', 'replica', 'trigger'
+# The manual offers no automatic recovery if one of these actions overlaps another, because each can remove a copy of the data.
+EXCLUSIVE = {'lose-disk', 'reinit', 'restore'}
+
+
+@dataclass(frozen=True)
+class Step:
+    """One action with its parameters.
+
+    The step starts after the previous one has started: when `events` more log lines or state changes have occurred, or
+    otherwise after `delay` seconds. `target` is the role of the affected member, and `replica` selects among the replicas.
+    """
+
+    action: str
+    seconds: float = 0
+    delay: float = 0
+    events: int = 0
+    target: str = PRIMARY
+    replica: int = 0
+    seed: int = 0
+
+    def __str__(self) -> str:
+        trigger = f'at event {self.events}' if self.events else f'after {self.delay:.1f} s'
+        return f'{self.action} ({self.target}, {self.seconds:.0f} s, {trigger})'
+
+
+# The steps of an episode overlap. The cluster must recover after each episode.
+Episode = list[Step]
+
+
+def draw_schedule(seed: int, setup: Setup, episodes: int, only: Collection[str] = ()) -> list[Episode]:
+    """Each run uses a random subset of the actions, so that the same combinations recur with different timings."""
+    generator = random.Random(f'schedule {seed}')
+    possible = [
+        action for action in ACTIONS.values() if action.requires(setup) and (action.name in only if only else action.weight)
+    ]
+    subset = [action for action in possible if only or generator.random() < 0.25 + 0.15 * action.weight]
+    return [_draw_episode(generator, subset or possible) for _ in range(episodes if possible else 0)]
+
+
+def _draw_episode(generator: random.Random, actions: Sequence[Action]) -> Episode:
+    def draw(categories: Collection[str], count: int) -> list[Action]:
+        choices = [action for action in actions if action.category in categories]
+        return generator.choices(choices, [action.weight or 1 for action in choices], k=count) if choices else []
+
+    others = {action.category for action in actions} - {OPERATOR, FAULT}
+    chosen = (
+        draw({OPERATOR}, generator.randint(2, 4))
+        + draw({FAULT}, generator.choice([0, 1, 1, 2]))
+        + draw(others, generator.choice([0, 1, 1, 2]))
+    ) or [generator.choice(actions)]
+    generator.shuffle(chosen)
+    # Most commands are brief, so they overlap a fault only if they start after it.
+    if generator.random() < 0.65:
+        chosen.sort(key=lambda action: action.category == OPERATOR)
+    chosen = [action for action in chosen if action.runs_alone][:1] or chosen
+    steps: Episode = []
+    replica = generator.randrange(12)
+    for action in chosen:
+        if action.name in EXCLUSIVE and any(step.action in EXCLUSIVE for step in steps):
+            continue
+        events = generator.choice([0, 0, 1, 2, 3, 5]) if steps else 0
+        seconds = generator.uniform(*generator.choices([(1, 5), (5, 25), (25, 60)], [3, 5, 2])[0])
+        steps.append(
+            Step(
+                action.name,
+                round(seconds, 1),
+                delay=4 if events else round(generator.uniform(0, 2.5), 1),
+                events=events,
+                target=generator.choice([PRIMARY, PRIMARY, REPLICA, TRIGGER if events else REPLICA]),
+                replica=replica if generator.random() < 0.75 else generator.randrange(12),
+                seed=generator.randrange(1 << 30),
+            )
+        )
+    return steps

@@ -1,0 +1,158 @@
+"""The members and settings of a cluster, as drawn from a seed."""
+
+from __future__ import annotations
+
+import random
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+# The software that a member runs: the build under test, the previous release, or Patroni.
+TESTED, PREVIOUS, PATRONI = 'tested', 'previous', 'patroni'
+
+
+@dataclass(frozen=True)
+class MemberSetup:
+    name: str
+    program: str = TESTED
+    site: str = ''
+    tags: dict[str, object] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class Setup:
+    """`settings` is the dynamic configuration without its `postgresql` section."""
+
+    members: tuple[MemberSetup, ...]
+    settings: dict[str, Any]
+    dcs: str = 'etcd3'
+    etcd_members: int = 1
+    uses_newest_postgres: bool = False
+    uses_slots: bool = True
+    has_consumer: bool = False
+    has_tablespace: bool = False
+    has_linked_wal: bool = False
+    has_backups: bool = False
+    standby_delay: str = '30s'
+
+    @staticmethod
+    def decode(fields: dict[str, Any]) -> Setup:
+        return Setup(**{**fields, 'members': tuple(MemberSetup(**member) for member in fields['members'])})
+
+    @property
+    def ttl(self) -> int:
+        return int(self.settings['ttl'])
+
+    @property
+    def is_synchronous(self) -> bool:
+        return bool(self.settings.get('synchronous_mode'))
+
+    @property
+    def is_strict(self) -> bool:
+        return self.is_synchronous and bool(self.settings.get('synchronous_mode_strict'))
+
+    @property
+    def is_mixed(self) -> bool:
+        return any(member.program != TESTED for member in self.members)
+
+    def with_programs(self, available: set[str]) -> Setup:
+        """Return the setup in which the build under test replaces every program that is not available."""
+        return replace(
+            self,
+            members=tuple(member if member.program in available else replace(member, program=TESTED) for member in self.members),
+        )
+
+    def for_patroni(self) -> Setup:
+        """Return the setup without the features that Patroni 4.1 lacks."""
+        settings = {name: value for name, value in self.settings.items() if name != 'synchronous_cross_site'}
+        members = tuple(
+            MemberSetup(
+                member.name.replace('ü', 'g'),
+                tags={name: value.replace('ü', 'g') if isinstance(value, str) else value for name, value in member.tags.items()},
+            )
+            for member in self.members
+        )
+        return replace(self, members=members, settings=settings, has_backups=False)
+
+    def __str__(self) -> str:
+        members = [
+            member.name
+            + ''.join(
+                f' {word}'
+                for word in (
+                    *([member.program] if member.program != TESTED else []),
+                    *([f'site={member.site}'] if member.site else []),
+                    *(f'{name}={value}' for name, value in member.tags.items()),
+                )
+            )
+            for member in self.members
+        ]
+        features = {
+            'newest PostgreSQL': self.uses_newest_postgres,
+            'slots': self.uses_slots,
+            'consumer': self.has_consumer,
+            'tablespace': self.has_tablespace,
+            'linked pg_wal': self.has_linked_wal,
+            'backups': self.has_backups,
+            f'{self.etcd_members} etcd members': self.etcd_members > 1,
+        }
+        return '; '.join(
+            [
+                ', '.join(members),
+                ' '.join(f'{name}={value}' for name, value in self.settings.items() if value),
+                ', '.join([*(name for name, is_on in features.items() if is_on), f'standby delay {self.standby_delay}']),
+            ]
+        )
+
+
+def draw_setup(seed: int) -> Setup:
+    generator = random.Random(f'setup {seed}')
+
+    def chance(probability: float) -> bool:
+        return generator.random() < probability
+
+    ttl, loop_wait, retry_timeout = generator.choice([(20, 2, 5), (20, 2, 8), (30, 5, 10), (30, 10, 10)])
+    mode = generator.choice([False, True, 'quorum'])
+    settings: dict[str, Any] = {
+        'ttl': ttl,
+        'loop_wait': loop_wait,
+        'retry_timeout': retry_timeout,
+        'synchronous_mode': mode,
+        'synchronous_mode_strict': bool(mode) and chance(0.6),
+        'failsafe_mode': chance(0.4),
+    }
+    names = [f'pg{number}' for number in range(1, generator.choice([2, 2, 3, 3, 3, 4, 5]) + 1)]
+    programs = [TESTED] * len(names)
+    if is_mixed := chance(0.2):
+        programs[generator.randrange(len(names))] = generator.choice([PREVIOUS, PATRONI])
+    elif chance(0.4):
+        names[1] = 'pü2'
+    has_sites = not is_mixed and chance(0.25)
+    if has_sites and mode:
+        settings['synchronous_cross_site'] = generator.choice(['prefer_remote', 'remote_only'])
+    if not mode and not is_mixed and chance(0.3):
+        settings['sealed_failover'] = 'always'
+    if mode and len(names) > 3 and chance(0.4):
+        settings['synchronous_node_count'] = 2
+    members = []
+    for index, name in enumerate(names):
+        tags: dict[str, object] = {}
+        # The first two members have no tags and are in different sites, so every leader has a possible synchronous standby.
+        if index > 1:
+            tags = {tag: True for tag in ('nofailover', 'nosync') if chance(0.2)}
+            if chance(0.4):
+                tags['replicatefrom'] = generator.choice([other for other in names[1:] if other != name])
+        members.append(MemberSetup(name, programs[index], ['north', 'south', 'west'][index % 3] if has_sites else '', tags))
+    uses_newest_postgres, uses_slots = chance(0.35), chance(0.85)
+    return Setup(
+        tuple(members),
+        settings,
+        etcd_members=3 if chance(0.25) else 1,
+        uses_newest_postgres=uses_newest_postgres,
+        uses_slots=uses_slots,
+        has_consumer=uses_slots and chance(0.35),
+        has_tablespace=chance(0.25),
+        has_linked_wal=chance(0.25),
+        # Debian 12's pgBackRest does not support the newest PostgreSQL.
+        has_backups=not uses_newest_postgres and not is_mixed and chance(0.45),
+        standby_delay=generator.choice(['5s', '30s', '-1']),
+    )

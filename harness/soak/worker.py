@@ -1,0 +1,48 @@
+"""Runs the plan in a directory and saves the results there. Each run needs a process of its own."""
+
+import json
+import time
+import traceback
+from pathlib import Path
+
+from .history import ROWS
+from .outcome import EpisodeFigures, Outcome
+from .plan import Plan
+from .programs import Programs
+from .run import Run, running
+from .timeline import as_svg, as_text
+
+
+def work(directory: Path, programs: Programs) -> None:
+    plan = Plan.load(directory / 'plan.json')
+    setup = programs.adapt(plan.setup)
+    outcome = Outcome(plan.seed, str(setup), setup.is_mixed)
+    try:
+        with running(setup, programs, plan.seed, directory) as run:
+            try:
+                outcome.has_stopped_early = not (run.start() and all(run.play(episode) for episode in plan.episodes))
+            finally:
+                record(run, outcome, directory)
+    except Exception:  # noqa: BLE001
+        outcome.errors.append(traceback.format_exc())
+    outcome.save(directory)
+
+
+def record(run: Run, outcome: Outcome, directory: Path) -> None:
+    history = run.history
+    run.classify_findings()
+    outcome.started_at, outcome.seconds, outcome.longest_delay = time.time() - history.now, history.now, run.logs.longest_delay
+    outcome.spans, outcome.findings, outcome.errors = history.spans, history.findings, run.errors
+    outcome.episodes = [
+        EpisodeFigures(
+            period.end - period.start,
+            sum(end - start for start, end in history.gaps(period.start, period.end)),
+            len(history.writes_between(period.start, period.end, ROWS)),
+        )
+        for period in run.periods
+    ]
+    (directory / 'timeline.txt').write_text(as_text(history, outcome))
+    (directory / 'timeline.svg').write_text(as_svg(history, outcome, [node.name for node in run.cluster.nodes]))
+    with (directory / 'history.jsonl').open('w') as file:
+        for entry in [*(event._asdict() for event in history.events), *(write._asdict() for write in history.writes)]:
+            print(json.dumps(entry, ensure_ascii=False), file=file)

@@ -1,0 +1,113 @@
+"""The clients of a run."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import threading
+from collections.abc import Callable
+
+from .cluster import Cluster
+from .history import MARKS, ROWS, History, Term, Write
+from .node import Node
+from .sql import Session
+
+LOCAL_COMMIT = '-c synchronous_commit=local'
+# A frozen server responds when it resumes, and that response is evidence.
+SESSION_TIMEOUT = 600
+REPLICA_STATE = """SELECT pg_is_in_recovery(), (SELECT status FROM pg_stat_wal_receiver), pg_last_wal_receive_lsn(),
+    (SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'consumer' AND wal_status <> 'lost')"""
+
+
+class Workload:
+    """Every server has its own clients, which write to it for as long as it accepts writes, whatever its role should be."""
+
+    def __init__(self, cluster: Cluster, history: History, interval: float, writers: int) -> None:
+        self._cluster, self._history, self._interval, self._writers = cluster, history, interval, writers
+        self._ids, self._stopping = itertools.count(1), threading.Event()
+        # The last time at which each replica's received LSN changed.
+        self.received_at: dict[str, float] = {}
+        # The replicas that had no copy of the consumer's slot when they were last observed.
+        self._without_slot: set[str] = set()
+
+    def create_schema(self, primary: Node) -> None:
+        tablespace = 'TABLESPACE extra' if self._cluster.setup.has_tablespace else ''
+        with primary.session(120, LOCAL_COMMIT) as session:
+            if tablespace:
+                session.query(f"CREATE TABLESPACE extra LOCATION '{self._cluster.dir}/mnt/tablespace'")
+            session.query(
+                f'CREATE TABLE {ROWS} (id bigint PRIMARY KEY) {tablespace}; CREATE TABLE {MARKS} (id bigint PRIMARY KEY);'
+                'CREATE TABLE lookup (value int); CREATE TABLE bulk (value text); CREATE TABLE sentinels (value text)'
+            )
+
+    def start(self) -> None:
+        for node in self._cluster.nodes:
+            self._start_client(node, self._probe, LOCAL_COMMIT)
+            self._start_client(node, self._change_schema, '-c lock_timeout=2s')
+            for number in range(self._writers):
+                self._start_client(node, self._write_briefly if number % 2 else self._write)
+
+    def stop(self) -> None:
+        self._stopping.set()
+
+    def _start_client(self, node: Node, client: Callable[[Node, Session], None], settings: str = '') -> None:
+        def run() -> None:
+            while not self._stopping.is_set():
+                if node.is_primary or client == self._probe:
+                    with contextlib.suppress(OSError), node.session(SESSION_TIMEOUT, settings) as session:
+                        client(node, session)
+                if client == self._probe:
+                    self._observe(node, is_primary=False, is_streaming=False)
+                self._stopping.wait(2 * self._interval if client == self._probe else self._interval)
+
+        threading.Thread(target=run, daemon=True).start()
+
+    def insert(self, node: Node, session: Session, table: str) -> Write:
+        """Insert a row. The result is an acknowledged commit unless the session is in a transaction."""
+        row, sent = next(self._ids), self._history.now
+        ((timeline, started, names),) = session.query(
+            f'INSERT INTO {table} VALUES ({row}) RETURNING left(pg_walfile_name(pg_current_wal_insert_lsn()), 8), '
+            "pg_postmaster_start_time(), current_setting('synchronous_standby_names')"
+        )
+        return Write(table, row, sent, self._history.now, Term(node.name, int(timeline, 16), started), names)
+
+    def _observe(self, node: Node, is_primary: bool, is_streaming: bool) -> None:
+        if is_primary != node.is_primary:
+            self._history.record_event(node.name, 'became primary' if is_primary else 'stopped writing')
+        if node.is_streaming and not is_streaming:
+            self._history.record_event(node.name, 'stopped streaming')
+        node.is_primary, node.is_streaming = is_primary, is_streaming
+
+    def _probe(self, node: Node, session: Session) -> None:
+        """Wait until the server is a primary, then commit without waiting for a standby."""
+        previous_lsn = None
+        while (state := session.query(REPLICA_STATE)[0])[0] == 't':
+            self._observe(node, is_primary=False, is_streaming=state[1] == 'streaming')
+            if state[2] != previous_lsn:
+                self.received_at[node.name], previous_lsn = self._history.now, state[2]
+            (self._without_slot.add if state[3] == '0' else self._without_slot.discard)(node.name)
+            if self._stopping.wait(2 * self._interval):
+                return
+        if self._cluster.setup.has_consumer and node.name in self._without_slot:
+            self._without_slot.remove(node.name)
+            self._history.record_event(node.name, 'promoted without the slot')
+        while not self._stopping.is_set():
+            self._observe(node, is_primary=True, is_streaming=False)
+            self._history.writes.append(self.insert(node, session, MARKS))
+            self._stopping.wait(self._interval)
+
+    def _write(self, node: Node, session: Session) -> None:
+        while not self._stopping.is_set():
+            self._history.writes.append(self.insert(node, session, ROWS))
+            self._stopping.wait(self._interval)
+
+    def _write_briefly(self, node: Node, session: Session) -> None:
+        """Use a session for a few commits only, because a server might treat new sessions differently."""
+        for _ in range(10):
+            self._history.writes.append(self.insert(node, session, ROWS))
+            self._stopping.wait(2 * self._interval)
+
+    def _change_schema(self, _node: Node, session: Session) -> None:
+        """Take an exclusive lock regularly. Its replay conflicts with long queries on the replicas."""
+        while not self._stopping.wait(1.5):
+            session.query('DROP INDEX IF EXISTS lookup_value; CREATE INDEX lookup_value ON lookup (value)')
