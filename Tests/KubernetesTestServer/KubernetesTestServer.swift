@@ -146,7 +146,7 @@ package final class KubernetesTestServer: Sendable {
     package func freeze(node: Int) async { await servers[node].freeze() }
     package func thaw(node: Int) async { await servers[node].thaw() }
     package func restart(node: Int) async throws { _ = try await servers[node].listen(port: nodes[node].port) }
-    package func connectionCount(node: Int) -> Int { servers[node].connectionCount }
+    package func isDown(node: Int) -> Bool { servers[node].condition == .down }
 
     /// Which API servers `default/kubernetes` lists and the service leads to.
     package func list(_ numbers: [Int]) {

@@ -37,7 +37,6 @@ final class Node: Sendable {
     }
 
     var condition: NodeCondition { state.withLock { $0.condition } }
-    var connectionCount: Int { state.withLock { $0.connections.count } }
 
     /// Listens; port 0: any free one. Returns the port.
     func listen(port: Int) async throws -> Int {

@@ -36,7 +36,7 @@ struct Lifecycle {
             server.setWatchTime(.seconds(1800))
         case let name where name.hasPrefix("start after") && exchange.status != 0:
             // Killed by the line before, if it is not up already.
-            if server.connectionCount(node: 0) == 0 { try? await server.restart(node: 0) }
+            if server.isDown(node: 0) { try await server.restart(node: 0) }
             server.setStarting(exchange.status == 403, node: 0)
             let answer = try await client.ask(.get, exchange.path)
             #expect(answer.status == exchange.status, "\(exchange.testDescription)")
