@@ -10,12 +10,12 @@ from soak.actions import ACTIONS
 from soak.checkers import Period
 from soak.checkers.durability import excuse_for_loss
 from soak.checkers.split_brain import overlaps
-from soak.history import MARKS, ROWS, Finding, History, Span, Term, Write
+from soak.cluster_setup import Setup
+from soak.history import LOCAL_ROWS, ROWS, Finding, History, Span, Term, Write
 from soak.outcome import FAILED, HARNESS_ERROR, PASSED, Outcome
 from soak.pending import issue_of
 from soak.plan import Plan
 from soak.reduction import reduce
-from soak.setup import Setup
 from soak.tables import overlapping_pairs
 from soak.timeline import as_svg
 
@@ -82,13 +82,13 @@ class LossTests(unittest.TestCase):
 
     def test_a_planned_action_must_lose_nothing(self):
         for mode in (False, True):
-            for table in (ROWS, MARKS):
+            for table in (ROWS, LOCAL_ROWS):
                 self.assertFalse(self.is_allowed(mode, table, span('switchover'), span('stall-receiver')))
 
     def test_a_failure_can_lose_only_asynchronous_commits(self):
         failure = span('kill-node', is_disruptive=True)
         self.assertTrue(self.is_allowed(False, ROWS, failure))
-        self.assertTrue(self.is_allowed(True, MARKS, failure))
+        self.assertTrue(self.is_allowed(True, LOCAL_ROWS, failure))
         self.assertFalse(self.is_allowed(True, ROWS, failure))
 
     def test_a_restore_can_discard_only_the_commits_between_its_target_and_its_end(self):

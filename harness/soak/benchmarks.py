@@ -16,12 +16,12 @@ from lab.wait import wait_until
 
 from .checkers import Period
 from .cluster import SCOPE
-from .history import MARKS, ROWS
+from .cluster_setup import MemberSetup, Setup
+from .history import LOCAL_ROWS, ROWS
 from .outcome import Outcome
 from .programs import Programs
 from .run import Run, running
 from .schedule import REPLICA, Step
-from .setup import MemberSetup, Setup
 from .worker import record
 
 MODES: dict[str, dict[str, object]] = {
@@ -69,10 +69,12 @@ def failover(run: Run, options: argparse.Namespace, generator: random.Random) ->
         period = _play(run, Step(options.action, options.seconds, delay=generator.uniform(1, 1 + options.loop_wait)))
         span = period.spans[0]
         downtimes.append(_downtime(run, span.start, period.end))
-        marks = run.history.writes_between(span.start, period.end, MARKS)
-        if elsewhere := [write.acknowledged - span.start for write in marks if write.term.member != span.target]:
+        local_writes = run.history.writes_between(span.start, period.end, LOCAL_ROWS)
+        if elsewhere := [write.acknowledged - span.start for write in local_writes if write.term.member != span.target]:
             first_writes.append(min(elsewhere))
-            last_writes.append(max((write.sent - span.start for write in marks if write.term.member == span.target), default=0))
+            last_writes.append(
+                max((write.sent - span.start for write in local_writes if write.term.member == span.target), default=0)
+            )
     return {
         'Trials': options.trials,
         'Failovers': len(first_writes),

@@ -15,11 +15,11 @@ from lab import ROOT, Failed, kubernetes
 from lab.network import VirtualNetwork, call_libc
 from lab.sandbox import Sandbox
 
+from .cluster_setup import TESTED, Setup
 from .dcs import EtcdCluster
 from .host import cgroup_root
 from .node import Node
 from .programs import Programs
-from .setup import TESTED, Setup
 
 CLONE_NEWNS, CLONE_NEWIPC = 0x20000, 0x8000000
 # harness/kubernetes/lab.py creates pods for this cluster name.

@@ -3,7 +3,7 @@
 from pathlib import Path
 from typing import Any
 
-from .setup import Setup
+from .cluster_setup import Setup
 from .sql import PORT
 
 REST_PORT = 8008

@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import NamedTuple
 
-# Commits to ROWS use the cluster's replication mode. Commits to MARKS use synchronous_commit=local.
-ROWS, MARKS = 'rows', 'marks'
+# Commits to ROWS use the cluster's replication mode. Commits to LOCAL_ROWS use synchronous_commit=local.
+ROWS, LOCAL_ROWS = 'rows', 'local_rows'
 # A shorter interval between two commits is not counted as write downtime.
 MINIMUM_GAP = 1.0
 

@@ -16,10 +16,10 @@ from lab.processes import Process, send_signal, stat_fields
 from lab.rest import http
 from lab.sandbox import Sandbox
 
+from .cluster_setup import TESTED, Setup
 from .configuration import REST_PORT, local_configuration
 from .disk import Disk
 from .host import Host, SharedCondition
-from .setup import TESTED, Setup
 from .sql import Rows, Session
 
 # Matches the postmaster and its children.

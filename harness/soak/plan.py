@@ -10,8 +10,8 @@ from pathlib import Path
 from lab import Failed
 
 from .actions import ACTIONS
+from .cluster_setup import Setup, draw_setup
 from .schedule import PRIMARY, REPLICA, TRIGGER, Episode, Step, draw_schedule
-from .setup import Setup, draw_setup
 
 
 @dataclass(frozen=True)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from lab import ROOT, Failed
 
-from .setup import PATRONI, PREVIOUS, TESTED, Setup
+from .cluster_setup import PATRONI, PREVIOUS, TESTED, Setup
 
 
 @dataclass(frozen=True)

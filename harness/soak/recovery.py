@@ -6,7 +6,7 @@ import time
 from typing import NamedTuple
 
 from .cluster import SCOPE
-from .history import MARKS, ROWS, Span
+from .history import LOCAL_ROWS, ROWS, Span
 from .node import Node
 from .system import System
 
@@ -92,7 +92,7 @@ class Recovery:
                 return Problem('/sync lists no standby')
         # Rows with higher IDs might still be in transit.
         fence = min((write.id for write in self._history.writes[-1:]), default=0)
-        checksum = f'SELECT count(*), sum(hashint8(id)) FROM (TABLE {ROWS} UNION ALL TABLE {MARKS}) ids WHERE id <= {fence}'
+        checksum = f'SELECT count(*), sum(hashint8(id)) FROM (TABLE {ROWS} UNION ALL TABLE {LOCAL_ROWS}) ids WHERE id <= {fence}'
         for node in self._cluster.replicas:
             for _ in range(4):
                 if (expected := primary.query(checksum)) and node.query(checksum) == expected:

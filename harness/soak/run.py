@@ -15,6 +15,7 @@ from lab.wait import poll, wait_until
 from .actions import ACTIONS, FAULT, Context, Skipped
 from .checkers import CHECKERS, Checker, Period
 from .cluster import SCOPE, Cluster
+from .cluster_setup import Setup
 from .consumer import Consumer
 from .history import Event, History, Span
 from .logs import LogFollower
@@ -23,7 +24,6 @@ from .pending import issue_of
 from .programs import Programs
 from .recovery import Recovery
 from .schedule import PRIMARY, TRIGGER, Episode, Step
-from .setup import Setup
 from .system import System
 from .workload import Workload
 

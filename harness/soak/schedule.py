@@ -7,7 +7,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from .actions import ACTIONS, FAULT, OPERATOR, Action
-from .setup import Setup
+from .cluster_setup import Setup
 
 PRIMARY, REPLICA, TRIGGER = 'primary', 'replica', 'trigger'
 # The manual offers no automatic recovery if one of these actions overlaps another, because each can remove a copy of the data.

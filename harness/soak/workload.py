@@ -8,7 +8,7 @@ import threading
 from collections.abc import Callable
 
 from .cluster import Cluster
-from .history import MARKS, ROWS, History, Term, Write
+from .history import LOCAL_ROWS, ROWS, History, Term, Write
 from .node import Node
 from .sql import Session
 
@@ -36,7 +36,7 @@ class Workload:
             if tablespace:
                 session.query(f"CREATE TABLESPACE extra LOCATION '{self._cluster.dir}/mnt/tablespace'")
             session.query(
-                f'CREATE TABLE {ROWS} (id bigint PRIMARY KEY) {tablespace}; CREATE TABLE {MARKS} (id bigint PRIMARY KEY);'
+                f'CREATE TABLE {ROWS} (id bigint PRIMARY KEY) {tablespace}; CREATE TABLE {LOCAL_ROWS} (id bigint PRIMARY KEY);'
                 'CREATE TABLE lookup (value int); CREATE TABLE bulk (value text); CREATE TABLE sentinels (value text)'
             )
 
@@ -93,7 +93,7 @@ class Workload:
             self._history.record_event(node.name, 'promoted without the slot')
         while not self._stopping.is_set():
             self._observe(node, is_primary=True, is_streaming=False)
-            self._history.writes.append(self.insert(node, session, MARKS))
+            self._history.writes.append(self.insert(node, session, LOCAL_ROWS))
             self._stopping.wait(self._interval)
 
     def _write(self, node: Node, session: Session) -> None:

@@ -6,7 +6,7 @@ import re
 from lab.wait import poll
 
 from ..cluster import SCOPE
-from ..setup import Setup
+from ..cluster_setup import Setup
 from .registry import OPERATOR, Context, Skipped, action
 
 

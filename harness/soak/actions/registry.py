@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from lab.wait import poll
 
 from ..cluster import Result
+from ..cluster_setup import Setup
 from ..history import Span
 from ..node import Node
-from ..setup import Setup
 from ..system import System
 
 OPERATOR, FAULT, SLOWNESS, LOAD = 'operator', 'fault', 'slowness', 'load'

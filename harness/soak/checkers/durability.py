@@ -4,9 +4,9 @@ from collections import defaultdict
 
 from lab.wait import poll
 
-from ..history import MARKS, ROWS, Term, Write
+from ..cluster_setup import Setup
+from ..history import LOCAL_ROWS, ROWS, Term, Write
 from ..node import Node
-from ..setup import Setup
 from ..system import System
 from .base import Checker, Period
 
@@ -17,7 +17,7 @@ def excuse_for_loss(write: Write, period: Period, setup: Setup) -> str:
         return 'the operator restored an earlier state'
     if period.has_forced_failover:
         return 'the operator forced a failover'
-    if (write.table == MARKS or not setup.is_synchronous) and period.has_failure:
+    if (write.table == LOCAL_ROWS or not setup.is_synchronous) and period.has_failure:
         return 'an asynchronous commit before a failure'
     if period.includes('restore-dcs') and any(span.is_disruptive and span.action != 'restore-dcs' for span in period.spans):
         return 'a member failed during a restore of the DCS'
@@ -41,7 +41,7 @@ class Durability(Checker):
         if not period.primary:
             return
         acknowledged = list(self.history.writes)
-        stored = stored_ids(period.primary, (ROWS, MARKS))
+        stored = stored_ids(period.primary, (ROWS, LOCAL_ROWS))
         groups: dict[tuple[Term, str, str], list[Write]] = defaultdict(list)
         for write in acknowledged:
             if write.id not in stored and write.id not in self._lost:
