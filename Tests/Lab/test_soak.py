@@ -24,8 +24,8 @@ def write(member, timeline, time, table=ROWS, duration=0.01):
     return Write(table, 0, time, time + duration, Term(member, timeline, 'start'), '')
 
 
-def span(action, start=0, end=10, is_disruptive=False):
-    return Span(action, 'fault', 1, start, end, is_disruptive=is_disruptive)
+def span(action, start=0, end=10, is_disruptive=False, target='a'):
+    return Span(action, 'fault', 1, start, end, target, is_disruptive=is_disruptive)
 
 
 class PlanTests(unittest.TestCase):
@@ -77,7 +77,12 @@ class SplitBrainTests(unittest.TestCase):
 class LossTests(unittest.TestCase):
     def is_allowed(self, mode, table, *spans):
         return bool(
-            excuse_for_loss(write('a', 1, 5, table), Period(0, 20, list(spans), None), Setup((), {'synchronous_mode': mode}))
+            excuse_for_loss(
+                write('a', 1, 5, table),
+                write('b', 2, 12),
+                Period(0, 20, list(spans), None),
+                Setup((), {'synchronous_mode': mode}),
+            )
         )
 
     def test_a_planned_action_must_lose_nothing(self):
@@ -90,6 +95,13 @@ class LossTests(unittest.TestCase):
         self.assertTrue(self.is_allowed(False, ROWS, failure))
         self.assertTrue(self.is_allowed(True, LOCAL_ROWS, failure))
         self.assertFalse(self.is_allowed(True, ROWS, failure))
+
+    def test_a_later_failure_does_not_excuse_a_switchover(self):
+        for action in ('kill-node', 'failover'):
+            self.assertFalse(self.is_allowed(False, ROWS, span('switchover'), span(action, 13, 15, is_disruptive=True)))
+
+    def test_a_failure_of_the_candidate_does_not_excuse_a_switchover(self):
+        self.assertFalse(self.is_allowed(False, ROWS, span('switchover'), span('kill-agent', is_disruptive=True, target='b')))
 
     def test_a_restore_can_discard_only_the_commits_between_its_target_and_its_end(self):
         for start, until, is_allowed in ((4, 10, True), (6, 10, False), (1, 4, False), (4, 0, False)):
@@ -111,6 +123,9 @@ class ReportTests(unittest.TestCase):
         lost, restores = Finding('lost-commits', 1, '', episode=1), [span('restore', 0, 10), span('restore-dcs', 30, 31)]
         self.assertEqual(issue_of(lost, [*restores, span('back-up-dcs', 20, 21)]), 0)
         self.assertEqual(issue_of(lost, [*restores, span('back-up-dcs', 5, 6)]), 52)
+
+    def test_reassurance_during_a_write_outage_is_not_a_known_bug(self):
+        self.assertEqual(issue_of(Finding('false-reassurance', 1, 'no commit was acknowledged for 15 s'), []), 0)
 
     def test_only_simultaneous_actions_count_as_a_pair(self):
         outcome = Outcome(1, '', spans=[span('restart', 0, 2), span('pause', 1, 5), span('reload', 3, 4)])

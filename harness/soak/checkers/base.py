@@ -25,10 +25,6 @@ class Period:
     def has_forced_failover(self) -> bool:
         return any(span.action == 'failover' and span.is_disruptive for span in self.spans)
 
-    @property
-    def has_failure(self) -> bool:
-        return any(span.is_disruptive for span in self.spans)
-
 
 class Checker:
     """One instance checks all episodes of a run, and is created when the cluster is first healthy."""

@@ -5,19 +5,32 @@ from collections import defaultdict
 from lab.wait import poll
 
 from ..cluster_setup import Setup
-from ..history import LOCAL_ROWS, ROWS, Term, Write
+from ..history import LOCAL_ROWS, ROWS, Span, Term, Write
 from ..node import Node
 from ..system import System
 from .base import Checker, Period
 
 
-def excuse_for_loss(write: Write, period: Period, setup: Setup) -> str:
-    """Return why the manual allows the loss of a commit, or an empty string."""
+def _can_cause_loss(span: Span, write: Write, survivor: Write | None) -> bool:
+    """A failure does not explain a loss if it began after the change of leader, or affected only the new leader."""
+    if not span.is_disruptive or not survivor:
+        return span.is_disruptive
+    # A network fault also affects the members at the other end.
+    is_local = span.action not in ('failover', 'partition', 'slow-link')
+    return span.start < survivor.acknowledged and not (is_local and span.target == survivor.term.member != write.term.member)
+
+
+def excuse_for_loss(write: Write, survivor: Write | None, period: Period, setup: Setup) -> str:
+    """Return why the manual allows the loss of a commit, or an empty string.
+
+    `survivor` is the first commit of a later primary that was not lost.
+    """
+    causes = {span.action for span in period.spans if _can_cause_loss(span, write, survivor)}
     if any(span.action == 'restore' and span.start < write.acknowledged < span.discards_until for span in period.spans):
         return 'the operator restored an earlier state'
-    if period.has_forced_failover:
+    if 'failover' in causes:
         return 'the operator forced a failover'
-    if (write.table == LOCAL_ROWS or not setup.is_synchronous) and period.has_failure:
+    if (write.table == LOCAL_ROWS or not setup.is_synchronous) and causes:
         return 'an asynchronous commit before a failure'
     if period.includes('restore-dcs') and any(span.is_disruptive and span.action != 'restore-dcs' for span in period.spans):
         return 'a member failed during a restore of the DCS'
@@ -43,10 +56,13 @@ class Durability(Checker):
         acknowledged = list(self.history.writes)
         stored = stored_ids(period.primary, (ROWS, LOCAL_ROWS))
         groups: dict[tuple[Term, str, str], list[Write]] = defaultdict(list)
-        for write in acknowledged:
+        for index, write in enumerate(acknowledged):
             if write.id not in stored and write.id not in self._lost:
                 self._lost.add(write.id)
-                groups[write.term, write.table, excuse_for_loss(write, period, self.setup)].append(write)
+                survivor = next(
+                    (later for later in acknowledged[index:] if later.term != write.term and later.id in stored), None
+                )
+                groups[write.term, write.table, excuse_for_loss(write, survivor, period, self.setup)].append(write)
         leaders = self.history.writers_between(period.start, period.end)
         for (term, table, excuse), writes in groups.items():
             self.system.report(
