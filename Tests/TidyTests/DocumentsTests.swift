@@ -57,7 +57,7 @@ import Testing
         Rules.tables.map { table in
             "## \(table.name)\n\n\(table.explanation)\n\n"
                 + table.rules.map { "- **\($0.name)**: \($0.explanation)\n" }.joined()
-        }.joined(separator: "\n").replacing(#/ \(HA-[^)]*\)/#, with: "")
+        }.joined(separator: "\n").replacing(#/ \((?:HA|NEXT)-[^)]*\)/#, with: "")
     }
 
     static var settings: String {
