@@ -127,22 +127,24 @@ actor ServerInspector {
         guard let walFlushStallDuration, walFlushStallDuration >= FlushStallDetector.stallDurationBeforeWriteTest else {
             return nil
         }
+        let problem =
+            "PostgreSQL responds to queries, but has not flushed WAL to disk for \(walFlushStallDuration.wholeSeconds) s"
         do throws(SQLError) {
+            // The persistent connection works even if blocked clients occupy all connection slots.
+            let isBlocked = try await TestWrite.remainsBlocked(until: deadline, time: time) {
+                sql, parameters throws(SQLError) in try await query(sql, parameters, by: deadline)
+            }
+            if isBlocked { return problem }
             let connection = try await SQLConnection.open(settings.localConnection(purpose), by: deadline, time: time)
             // This write uses a local commit, because it tests storage and not replication.
             _ = try await connection.execute("SET synchronous_commit = local; \(Self.setLockTimeoutSQL)", by: deadline)
-            _ = try await connection.query(
-                "SELECT pg_catalog.pg_logical_emit_message(true, 'patroni', '')", by: deadline)
+            _ = try await connection.query(TestWrite.statement, by: deadline)
             await connection.close()
             stallDetector.reset()
             return nil
         } catch {
             guard case .timedOut = error else { return nil }
-            return
-                """
-                PostgreSQL responds to queries, but has not flushed WAL to disk for \
-                \(walFlushStallDuration.wholeSeconds) s
-                """
+            return problem
         }
     }
 

@@ -131,10 +131,7 @@ private final class TestCommit: Sendable {
     /// Starts the test commit. It can run up to five seconds past `deadline`, because cancelling a waiting commit makes
     /// PostgreSQL log a warning.
     init(on session: SQLConnection, by deadline: Moment) {
-        let script = """
-            BEGIN; SET LOCAL synchronous_commit = on;
-            SELECT pg_catalog.pg_logical_emit_message(true, 'patroni', ''); COMMIT
-            """
+        let script = "BEGIN; SET LOCAL synchronous_commit = on; \(TestWrite.statement); COMMIT"
         Task {
             _ = try? await session.execute(script, by: deadline + .seconds(5))
             inProgressFlag.withLock { $0 = false }

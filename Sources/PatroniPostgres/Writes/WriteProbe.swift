@@ -63,7 +63,8 @@ struct WriteProbe: Sendable {
           > pg_catalog.current_setting('max_connections')::int
             - pg_catalog.current_setting('superuser_reserved_connections')::int AS is_full
         """
-    private static let writeStatement = "SELECT pg_catalog.pg_logical_emit_message(true, 'patroni', '')"
+    private static let flushTimeout = WriteReport.Outcome.timedOut(
+        "a test write timed out waiting for the WAL to be flushed to disk")
 
     private func stepDeadline(_ deadline: Moment) -> Moment { min(deadline, time.now + Self.stepTimeout) }
 
@@ -73,7 +74,11 @@ struct WriteProbe: Sendable {
 
     private func write(_ connection: SQLConnection, by deadline: Moment) async -> WriteReport.Outcome {
         do throws(SQLError) {
-            _ = try await connection.query(Self.writeStatement, by: stepDeadline(deadline))
+            let isBlocked = try await TestWrite.remainsBlocked(until: stepDeadline(deadline), time: time) {
+                sql, parameters throws(SQLError) in try await connection.query(sql, parameters, by: deadline)
+            }
+            if isBlocked { return Self.flushTimeout }
+            _ = try await connection.query(TestWrite.statement, by: stepDeadline(deadline))
             return .written
         } catch {
             guard case .timedOut = error else { return Self.outcome(of: error) }
@@ -82,11 +87,11 @@ struct WriteProbe: Sendable {
         do throws(SQLError) {
             let second = try await open(by: deadline)
             _ = try await second.query("SET synchronous_commit = local", by: stepDeadline(deadline))
-            _ = try await second.query(Self.writeStatement, by: stepDeadline(deadline))
+            _ = try await second.query(TestWrite.statement, by: stepDeadline(deadline))
             await second.close()
             return .unconfirmedByStandbys
         } catch {
-            return .timedOut("a test write timed out waiting for the WAL to be flushed to disk")
+            return Self.flushTimeout
         }
     }
 
