@@ -21,4 +21,10 @@ import Testing
             #expect(values[0] + values[1] * values[2] == 30)
         }
     }
+
+    /// When the keepalives expire, Linux reports the last ICMP error instead of ETIMEDOUT.
+    @Test(arguments: [ETIMEDOUT, EHOSTUNREACH, ENETUNREACH])
+    func `the request might have been sent before the host failed`(code: Int32) {
+        #expect(!HTTPFailure(IOError(errnoCode: code, reason: "read"), target: "test server").wasNotSent)
+    }
 }

@@ -13,9 +13,9 @@ extension HTTPFailure {
         case let error as IOError:
             let text = Self.text(errno: error.errnoCode)
             // Report `cannotConnect` only for errors that occur while connecting, because callers rely on it to mean
-            // that the request was not sent.
+            // that the request was not sent. EHOSTUNREACH and ENETUNREACH can also end an established connection.
             self =
-                error.errnoCode == ECONNREFUSED || error.errnoCode == EHOSTUNREACH || error.errnoCode == ENETUNREACH
+                error.errnoCode == ECONNREFUSED
                 ? .cannotConnect("\(target): \(text)") : .connectionBroken("\(target): \(text)")
         case let error as ChannelError:
             if case .connectTimeout = error {
