@@ -59,7 +59,7 @@ package enum SlotAction: Sendable, Hashable {
 
     package enum DropReason: String, Sendable, Hashable {
         case unmanaged = "it does not belong to a member and is not listed in slots or ignore_slots"
-        case walLost = "the WAL that it requires has been removed"
+        case walLost = "PostgreSQL has invalidated it, usually because WAL or rows that it requires have been removed"
         case wrongKind = "its type, database or plugin does not match the configuration"
         case holdsBackVacuum = "it is not used on this member, and its xmin prevents vacuum from removing dead rows"
         case reservesNoWAL = "it does not reserve WAL (its restart_lsn is not set)"
