@@ -84,6 +84,31 @@ import Testing
         #expect(lines.count { $0.contains("member \"gamma\" is accepting heartbeats again") } == 1)
     }
 
+    private static let sealedFailoverModes: [JSONObject] = [
+        ["synchronous_mode": true], ["synchronous_mode": "quorum", "synchronous_mode_strict": true],
+        ["sealed_failover": "always", "sealed_failover_silence": 2],
+    ]
+
+    /// Some isolations end just before the standby retries a DCS request, so its report precedes the next heartbeat.
+    @Test(arguments: sealedFailoverModes, [4100, 4400, 4700, 7400])
+    func `a standby that returns from its own isolation does not demote the primary`(
+        mode: JSONObject, milliseconds: Int
+    ) async {
+        var plan = plan(mode, members: 2, [])
+        plan.dynamicConfiguration.apply(patch: ["retry_timeout": 3])
+        plan.totalDuration = .seconds(75)
+        plan.faults = [
+            PlannedFault(fault: .networkIsolation(1), start: .seconds(60), duration: .milliseconds(milliseconds))
+        ]
+        expect(await events(of: 0, in: plan), has: ["the leader with the lock"], lacks: Self.ended)
+    }
+
+    @Test(arguments: sealedFailoverModes, [2, 3])
+    func `a primary that reaches only the DCS steps down`(mode: JSONObject, members: Int) async {
+        let lines = await events(of: 0, in: plan(mode, members: members, [(.peerPartition(0), 60, 8)]))
+        expect(lines, has: ["unheard-leader/give-way"], lacks: [])
+    }
+
     /// Beta is promoted at about 61 s and replays for a minute. Its agent dies at 70 s.
     private func orphanedPromotion(hasFencer: Bool, agentReturnsAfter delay: Int) -> SimulationPlan {
         var plan = plan(

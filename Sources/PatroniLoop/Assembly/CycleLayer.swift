@@ -28,7 +28,7 @@ struct CycleLayer {
             jobs: state.jobs, leaseKeeper: leadership.leaseKeeper, clusterObserver: clusterObserver,
             postgresObserver: services.postgresObserver, observations: leadership.observationBuilder,
             duplicates: status.memberKeyGuard, cloneGuard: state.cloneGuard, walReceiver: status.walReceiver,
-            lifecycle: operations.postgresLifecycle,
+            heartbeats: leadership.heartbeats, lifecycle: operations.postgresLifecycle,
             bootstrapper: ports.server.bootstrapper, time: ports.time)
         factFetcher = FactFetcher(
             config: state.config, cluster: state.cluster, leaderMonitor: status.leaderMonitor,
