@@ -88,8 +88,9 @@ private struct MaintenanceModeChange {
             """
             WARNING: resuming might cause split-brain: \(problem).
             A primary that cannot reach the DCS stays in maintenance mode and continues to accept writes after \
-            another member is promoted.
-            HINT: Make sure that PostgreSQL is stopped on the former primary, or restore its connection to the DCS.
+            another member is promoted. So does a primary whose agent is not running.
+            HINT: Make sure that PostgreSQL is stopped on the former primary, or that its agent is running and can \
+            reach the DCS.
             """)
         guard session.terminal.isInteractive, !isForced else { return }
         try await session.terminal.requireConfirmation(
