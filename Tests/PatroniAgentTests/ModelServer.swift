@@ -319,6 +319,7 @@ actor ModelServer: AllServerCapabilities {
     func apply(_ settings: PostgresSettings, cluster: ClusterSettings, force: Bool) async {}
     func reconcileSlots(_ wanted: SlotRequirements, by deadline: Moment) async {}
     func history(of timeline: Timeline, by deadline: Moment) async -> TimelineHistory? { nil }
+    func isServerRunning(onLeader leader: Member, by deadline: Moment) async -> Bool { troubles.reachesOtherServers }
     func isReachable(_ member: Member, by deadline: Moment) async -> Bool { troubles.reachesOtherServers }
     func synchronousStatus(by deadline: Moment) async -> SynchronousStatus? { nil }
     func probeWrite(_ trial: WriteProbeKind, by deadline: Moment) async -> WriteReport? {

@@ -68,7 +68,8 @@ final class LeaderMonitor {
         isProbingLeaderPostgres = true
         Task {
             _ = isolation
-            let isAlive = await monitor.isReachable(member, by: now + Heartbeat.noTakeoverPromiseDuration / 2)
+            let isAlive = await monitor.isServerRunning(
+                onLeader: member, by: now + Heartbeat.noTakeoverPromiseDuration / 2)
             isProbingLeaderPostgres = false
             detector.recordProbe(isServerAlive: isAlive, at: now)
             wakeLoopIfResponsivenessChanged()

@@ -248,6 +248,14 @@ final class ServerMonitor {
         }
     }
 
+    func isServerRunning(onLeader leader: Member, by deadline: Moment) async -> Bool {
+        // The probes run concurrently and end together, so that the failover of a dead host takes no longer.
+        async let isUnmanaged = UnmanagedServerProbe.isListeningWithoutAgent(
+            leader, by: deadline - .milliseconds(100), time: time)
+        if await isReachable(leader, by: deadline) { return true }
+        return await isUnmanaged
+    }
+
     /// Returns whether the local WAL receiver has received a message after the time `start`. An earlier message does
     /// not count, because it might be the last one that a failed node sent.
     private func hasWALReceiverReceivedMessage(since start: Moment, by deadline: Moment) async -> Bool {

@@ -189,6 +189,11 @@ extension SimulatedServer {
 
     func stopWALReceiver(by deadline: Moment) async throws(JobFailure) { try await follow(.nobody, restart: false) }
 
+    /// The model has no TCP handshake, so it never detects a stalled server. The rules must be safe in that case too.
+    func isServerRunning(onLeader leader: Member, by deadline: Moment) async -> Bool {
+        await isReachable(leader, by: deadline)
+    }
+
     func isReachable(_ other: Member, by deadline: Moment) async -> Bool {
         guard let server = world.postgresServers.server(named: other.name) else { return false }
         await uninterruptibleDelay(.microseconds(300)...(.milliseconds(3)))
