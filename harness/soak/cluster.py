@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import shlex
 import shutil
 import subprocess
 from collections.abc import Sequence
@@ -117,8 +118,8 @@ class Cluster:
     def read_key(self, name: str) -> dict[str, Any] | None:
         return self.etcd.read(f'/service/{SCOPE}/{name}') if self.etcd.hosts else None
 
-    def control(self, arguments: Sequence[object]) -> Result:
-        """Run the tested patronictl on the operator's host, and log its output."""
+    def control(self, arguments: Sequence[object], answer: str = '') -> Result:
+        """Run the tested patronictl on the operator's host, and log its output. With `answer`, it runs on a terminal."""
         command = [
             *self.sandbox.as_user,
             self.dir / 'programs' / TESTED / 'patronictl',
@@ -126,12 +127,14 @@ class Cluster:
             self.dir / 'patronictl.yml',
             *arguments,
         ]
+        if answer:
+            command = ['script', '--quiet', '--echo=never', '--return', '--command', shlex.join(map(str, command)), '/dev/null']
         try:
             done = subprocess.run(
                 list(map(str, command)),
                 cwd=self.dir,
                 env=self._environment,
-                stdin=subprocess.DEVNULL,
+                input=answer.encode(),
                 stdout=subprocess.PIPE,
                 stderr=subprocess.STDOUT,
                 timeout=COMMAND_TIMEOUT,

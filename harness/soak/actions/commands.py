@@ -110,12 +110,18 @@ def pause(context: Context) -> None:
         stored = context.cluster.read_key('config')
         return stored is None or bool(stored.get('pause')) or context.episode_includes('restore-dcs', 'pause')
 
+    def is_resume_declined() -> bool:
+        """The operator heeds a warning about split-brain, as the manual requires, and checks nothing else."""
+        with context.system.configuration_lock:
+            context.span.outcome = ''
+            return 'Aborting resume' in context.control('resume', SCOPE, answer='n\n').output
+
     with context.system.configuration_lock:
         if 'Success: cluster management is paused' in context.control('pause', SCOPE).output:
             context.require_effect('the DCS does not have the setting', is_stored)
     context.wait()
-    with context.system.configuration_lock:
-        context.control('resume', SCOPE)
+    # If the cluster is still in maintenance mode after the last step, the recovery resumes it.
+    poll(lambda: not is_resume_declined() or context.is_last_step, STOP_TIMEOUT, 5)
 
 
 @action(OPERATOR, weight=2)

@@ -39,10 +39,14 @@ class Context:
         """Let the fault last for the scheduled time."""
         time.sleep(self.seconds)
 
-    def control(self, *arguments: object) -> Result:
+    def control(self, *arguments: object, answer: str = '') -> Result:
         """Run patronictl, and record its last line as the outcome."""
-        result = self.cluster.control(arguments)
-        lines = [line for line in result.output.splitlines() if line.strip() and line[0] not in '+| ']
+        result = self.cluster.control(arguments, answer)
+        lines = [
+            line
+            for line in result.output.splitlines()
+            if line.strip() and not line.startswith(('+', '|', ' ', 'Current cluster'))
+        ]
         self.span.outcome = f'{self.span.outcome} {" / ".join(lines[-2:])[:240]}'.strip()
         if result.status is None:
             self.system.report('command-hangs', f'"patronictl {arguments[0]}" did not exit')
