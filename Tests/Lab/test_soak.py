@@ -44,11 +44,27 @@ class PlanTests(unittest.TestCase):
             for seed in range(20):
                 Plan.draw(seed, 3).save(path)
                 self.assertEqual(Plan.load(path), Plan.draw(seed, 3))
-            text = path.read_text()
-            for field, damage in (('"action": "', 'no-'), ('"target": "', 'no-'), ('"seconds": ', '-'), ('"tt', 'x')):
-                path.write_text(text.replace(field, field + damage))
-                with self.assertRaisesRegex(Failed, 'unknown actions|not valid'):
-                    Plan.load(path)
+
+    def test_a_typo_in_a_plan_is_named(self):
+        path = Path(self.enterContext(tempfile.TemporaryDirectory())) / 'plan.json'
+        Plan.draw(1, 3).save(path)
+        text = path.read_text()
+        for correct, typo, message in (
+            ('"action": "', '"action": "no-', 'is not an action'),
+            ('"target": "', '"target": "no-', 'the target of'),
+            ('"seconds": ', '"seconds": -', r'episodes\[0\]\[0\].seconds must not be negative'),
+            ('"delay"', '"dealy"', 'unknown field "dealy"'),
+            ('"seed": 1,', '', 'lacks the field "seed"'),
+            ('"ttl"', '"tll"', 'ttl must be an integer'),
+            ('"etcd3"', '"etcd"', 'requires the DCS etcd3'),
+            ('"tested"', '"patorni"', 'program must be'),
+            ('"has_backups": false', '"has_backups": "false"', 'has_backups must be true or false'),
+            ('"name": "pg3"', '"name": "pg1"', 'different names'),
+            ('"edit-config"', '"restore"', 'that restore requires'),
+        ):
+            path.write_text(text.replace(correct, typo))
+            with self.subTest(typo), self.assertRaisesRegex(Failed, message):
+                Plan.load(path)
 
     def test_reduction_keeps_only_the_necessary_steps(self):
         plan = Plan.draw(3, 6)

@@ -28,7 +28,10 @@ def run_processes(commands: Iterable[tuple[Path, Sequence[object]]], jobs: int) 
             while len(active) < jobs and (command := next(waiting, None)):
                 with (command[0] / 'harness.log').open('w') as log:
                     active[command[0]] = subprocess.Popen(
-                        [SCRIPT, *map(str, command[1])], stdout=log, stderr=log, start_new_session=True
+                        ['setpriv', '--pdeathsig', 'TERM', SCRIPT, *map(str, command[1])],
+                        stdout=log,
+                        stderr=log,
+                        start_new_session=True,
                     )
             if not active:
                 return
@@ -76,5 +79,5 @@ def describe(directory: Path, outcome: Outcome, programs: Programs) -> str:
         lines += [episodes[0].splitlines()[0], *(text.rstrip() for text in episodes[1:] if ' !!! ' in text)]
     if outcome.longest_delay > 3:
         lines.append(f'The host was overloaded: the harness got no CPU time for up to {outcome.longest_delay:.0f} s.')
-    repeat = shlex.join(['scripts/soak', 'replay', f'{directory}/plan.json', *programs.arguments])
+    repeat = shlex.join([str(SCRIPT), 'replay', f'{directory}/plan.json', *programs.arguments])
     return '\n'.join([*lines, *outcome.errors, f'Logs: {directory}', f'Repeat: {repeat}', ''])

@@ -48,10 +48,17 @@ def _exit_status(outcomes: Iterable[Outcome]) -> int:
 
 def _run_campaign(options: argparse.Namespace, plans: Callable[[Path, list[Outcome]], Iterable[tuple[Path, Plan]]]) -> int:
     (programs, output), outcomes = _prepare(options), list[Outcome]()
-    for directory, outcome in run_plans(plans(output, outcomes), programs, options.jobs, options.keep):
-        outcomes.append(outcome)
-        print(describe(directory, outcome, programs), flush=True)
-        (output / 'coverage.md').write_text(tables.coverage(outcomes))
+    try:
+        with contextlib.closing(run_plans(plans(output, outcomes), programs, options.jobs, options.keep)) as results:
+            for directory, outcome in results:
+                outcomes.append(outcome)
+                print(describe(directory, outcome, programs), flush=True)
+                (output / 'coverage.md').write_text(tables.coverage(outcomes))
+    except KeyboardInterrupt:
+        print(f'Interrupted. {tables.summary(Outcome.load_all(output))}')
+        raise
+    if not outcomes:
+        raise Failed('no seed allows the selected actions')
     print(tables.summary(outcomes))
     return _exit_status(outcomes)
 
@@ -81,6 +88,8 @@ def _reduce(options: argparse.Namespace) -> int:
     findings = [finding for finding in outcome.findings if finding.kind == options.kind] if options.kind else outcome.failures
     if not findings:
         raise Failed(f'the run in "{options.directory}" has no such failure')
+    if not findings[0].episode:
+        raise Failed('the failure occurred before the first step, so there is nothing to reduce')
     (programs, output), numbers, kind = _prepare(options), itertools.count(1), findings[0].kind
 
     def first_failing(plans: Sequence[Plan]) -> Plan | None:
@@ -107,7 +116,7 @@ def _reduce(options: argparse.Namespace) -> int:
 
 
 def _report(options: argparse.Namespace) -> int:
-    campaigns = {str(path): [Outcome.load(file.parent) for file in path.glob('*/outcome.json')] for path in options.directories}
+    campaigns = {str(path): Outcome.load_all(path) for path in options.directories}
     if empty := [path for path, outcomes in campaigns.items() if not outcomes]:
         raise Failed(f'"{empty[0]}" contains no results')
     print(tables.comparison(campaigns) if len(campaigns) > 1 else tables.summary(*campaigns.values()))

@@ -34,10 +34,6 @@ class Setup:
     has_backups: bool = False
     standby_delay: str = '30s'
 
-    @staticmethod
-    def decode(fields: dict[str, Any]) -> Setup:
-        return Setup(**{**fields, 'members': tuple(MemberSetup(**member) for member in fields['members'])})
-
     @property
     def ttl(self) -> int:
         return int(self.settings['ttl'])

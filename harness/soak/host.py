@@ -95,8 +95,9 @@ class Host:
         return [pid for pid in pids if not pattern or re.search(pattern, command_line(pid))]
 
     @contextlib.contextmanager
-    def freezing(self, select: Callable[[], list[int]]) -> Iterator[None]:
-        """Freeze the selected processes, including those that start later."""
+    def freezing(self, select: Callable[[], list[int]]) -> Iterator[set[int]]:
+        """Freeze the selected processes, including those that start later. Provide the PIDs that have been frozen."""
+        frozen: set[int] = set()
         group, done = self._cgroup / str(next(self._subgroups)), threading.Event()
         group.mkdir()
         (group / 'cgroup.freeze').write_text('1')
@@ -106,12 +107,13 @@ class Host:
                 for pid in select():
                     with contextlib.suppress(OSError):
                         (group / 'cgroup.procs').write_text(str(pid))
+                        frozen.add(pid)
                 time.sleep(0.2)
 
         collector = threading.Thread(target=collect, daemon=True)
         collector.start()
         try:
-            yield
+            yield frozen
         finally:
             done.set()
             collector.join()

@@ -58,3 +58,7 @@ class Outcome:
             return Outcome(**fields)
         except (OSError, ValueError, KeyError, TypeError) as error:
             raise Failed(f'could not read the outcome in "{directory}": {error!r}') from error
+
+    @staticmethod
+    def load_all(results: Path) -> list[Outcome]:
+        return [Outcome.load(file.parent) for file in sorted(results.glob('*/outcome.json'))]

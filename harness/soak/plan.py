@@ -10,8 +10,9 @@ from pathlib import Path
 from lab import Failed
 
 from .actions import ACTIONS
-from .cluster_setup import Setup, draw_setup
-from .schedule import PRIMARY, REPLICA, TRIGGER, Episode, Step, draw_schedule
+from .cluster_setup import PATRONI, PREVIOUS, TESTED, Setup, draw_setup
+from .decoding import decode
+from .schedule import PRIMARY, REPLICA, TRIGGER, Episode, draw_schedule
 
 
 @dataclass(frozen=True)
@@ -29,28 +30,30 @@ class Plan:
     @staticmethod
     def load(path: Path) -> Plan:
         try:
-            fields = json.loads(path.read_text(encoding='utf-8-sig'))
-            plan = Plan(
-                fields['seed'], Setup.decode(fields['setup']), [[Step(**step) for step in steps] for steps in fields['episodes']]
-            )
-        except (OSError, ValueError, KeyError, TypeError) as error:
-            raise Failed(f'could not read the plan "{path}": {error!r}') from error
-        if unknown := {step.action for steps in plan.episodes for step in steps} - set(ACTIONS):
-            raise Failed(f'the plan "{path}" has unknown actions: {", ".join(sorted(unknown))}')
-        if problem := plan._problem():
-            raise Failed(f'the plan "{path}" is not valid: {problem}')
+            plan: Plan = decode(Plan, json.loads(path.read_text(encoding='utf-8-sig')), 'plan')
+            plan._validate()
+        except OSError as error:
+            raise Failed(f'could not read the plan "{path}": {error.strerror}') from error
+        except ValueError as error:
+            raise Failed(f'the plan "{path}" is not valid: {error}') from error
         return plan
 
-    def _problem(self) -> str:
-        if not 2 <= len(self.setup.members) <= 5 or 'ttl' not in self.setup.settings:
-            return 'the setup requires 2 to 5 members and the setting ttl'
+    def _validate(self) -> None:
+        setup = self.setup
+        if not 2 <= len({member.name for member in setup.members}) == len(setup.members) <= 5:
+            raise ValueError('the setup requires 2 to 5 members with different names')
+        if any(member.program not in (TESTED, PREVIOUS, PATRONI) for member in setup.members):
+            raise ValueError(f"a member's program must be {TESTED}, {PREVIOUS} or {PATRONI}")
+        if setup.dcs != 'etcd3' or not setup.etcd_members:
+            raise ValueError('the setup requires the DCS etcd3 with at least one member')
+        decode(int, setup.settings.get('ttl'), 'plan.setup.settings.ttl')
         for step in (step for steps in self.episodes for step in steps):
+            if step.action not in ACTIONS:
+                raise ValueError(f'"{step.action}" is not an action')
+            if not ACTIONS[step.action].requires(setup):
+                raise ValueError(f'the setup lacks a feature that {step.action} requires')
             if step.target not in (PRIMARY, REPLICA, TRIGGER):
-                return f'the target of {step.action} must be {PRIMARY}, {REPLICA} or {TRIGGER}'
-            numbers = [(step.seconds, float), (step.delay, float), (step.events, int), (step.replica, int), (step.seed, int)]
-            if not all(isinstance(value, (int, kind)) and value >= 0 for value, kind in numbers):
-                return f'a field of {step.action} is negative or has the wrong type'
-        return ''
+                raise ValueError(f'the target of {step.action} must be {PRIMARY}, {REPLICA} or {TRIGGER}')
 
     def save(self, path: Path) -> None:
         path.write_text(json.dumps(asdict(self), indent=1, ensure_ascii=False) + '\n')

@@ -12,7 +12,7 @@ MARGIN, ROW_HEIGHT, PIXELS_PER_SECOND = 110, 22, 5
 
 
 def _first_step(history: History) -> float:
-    return min((span.start for span in history.spans), default=history.now)
+    return min((span.start for span in history.spans), default=0)
 
 
 def as_text(history: History, outcome: Outcome) -> str:
@@ -38,7 +38,7 @@ def as_text(history: History, outcome: Outcome) -> str:
 
 def as_svg(history: History, outcome: Outcome, members: Sequence[str]) -> str:
     """Draw the primaries, the write gaps, the findings and the actions. Each bar has a tooltip."""
-    shapes, labels = [], [*members, 'no commits', 'findings', 'actions']
+    shapes, labels = [], [*members, 'no commits', 'actions, findings']
 
     def bar(row: int, start: float, end: float, colour: str, label: str, tooltip: str = '') -> None:
         x, y = MARGIN + start * PIXELS_PER_SECOND, (row + 2) * ROW_HEIGHT
@@ -52,17 +52,30 @@ def as_svg(history: History, outcome: Outcome, members: Sequence[str]) -> str:
         bar(members.index(term.member), first, last, '#a1d99b', f'timeline {term.timeline}')
     for start, end in history.gaps(_first_step(history), history.now):
         bar(len(members), start, end, '#bcbddc', f'{end - start:.0f} s')
-    for finding in history.findings:
-        bar(len(members) + 1, finding.time, finding.time + 1, '#cb181d' if finding.is_failure else '#969696', '', str(finding))
-    # Each action takes the first row in which it overlaps no earlier bar or label.
+    entries = [
+        (span.start, span.end, COLOURS[span.category], label, f'{label}: {span.outcome}')
+        for span in history.spans
+        if span.has_run
+        for label in [f'{span.action} {span.target}']
+    ]
+    entries += [
+        (
+            finding.time,
+            finding.time + 0.5,
+            '#cb181d' if finding.is_failure else '#969696',
+            f'{"!!!" if finding.is_failure else "!"} {finding.kind}',
+            str(finding),
+        )
+        for finding in history.findings
+    ]
+    # Each entry takes the first row in which it overlaps no earlier bar or label.
     free_from: list[float] = []
-    for span in (span for span in history.spans if span.has_run):
-        label = f'{span.action} {span.target}'
-        row = next((index for index, time in enumerate(free_from) if time < span.start), len(free_from))
-        free_from[row : row + 1] = [max(span.end, span.start + len(label) * 7 / PIXELS_PER_SECOND)]
-        bar(len(members) + 2 + row, span.start, span.end, COLOURS[span.category], label, f'{label}: {span.outcome}')
+    for start, end, colour, label, tooltip in sorted(entries):
+        row = next((index for index, time in enumerate(free_from) if time < start), len(free_from))
+        free_from[row : row + 1] = [max(end, start + len(label) * 7 / PIXELS_PER_SECOND)]
+        bar(len(members) + 1 + row, start, end, colour, label, tooltip)
     width, height = (
-        max(1200, MARGIN + int(history.now * PIXELS_PER_SECOND) + 120),
+        max(7 * len(outcome.setup) + 120, MARGIN + int(history.now * PIXELS_PER_SECOND) + 120),
         (len(labels) + len(free_from) + 2) * ROW_HEIGHT,
     )
     grid = [

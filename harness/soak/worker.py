@@ -23,6 +23,8 @@ def work(directory: Path, programs: Programs) -> None:
                 outcome.has_stopped_early = not (run.start() and all(run.play(episode) for episode in plan.episodes))
             finally:
                 record(run, outcome, directory)
+    except KeyboardInterrupt:
+        outcome.has_stopped_early = True
     except Exception:  # noqa: BLE001
         outcome.errors.append(traceback.format_exc())
     outcome.save(directory)
@@ -32,7 +34,10 @@ def record(run: Run, outcome: Outcome, directory: Path) -> None:
     history = run.history
     run.classify_findings()
     outcome.started_at, outcome.seconds, outcome.longest_delay = time.time() - history.now, history.now, run.logs.longest_delay
-    outcome.spans, outcome.findings, outcome.errors = history.spans, history.findings, run.errors
+    for span in history.spans:
+        span.end = span.end or history.now
+    # The lists are copied, because the cleanup makes the unfinished steps of an interrupted run fail.
+    outcome.spans, outcome.findings, outcome.errors = list(history.spans), list(history.findings), list(run.errors)
     outcome.episodes = [
         EpisodeFigures(
             period.end - period.start,

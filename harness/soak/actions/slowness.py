@@ -5,12 +5,14 @@ import time
 from lab.network import Impairment
 
 from ..node import Node
-from .registry import SLOWNESS, Context, action
+from .registry import SLOWNESS, Context, Skipped, action
 
 
 def _stall_process(context: Context, node: Node, title: str) -> None:
-    with context.affect(node).freezing(lambda: node.processes(f'^postgres: .*{title}')):
+    with context.affect(node).freezing(lambda: node.processes(f'^postgres: .*{title}')) as frozen:
         context.wait()
+    if not frozen:
+        raise Skipped(f'no {title} process was running')
 
 
 @action(SLOWNESS, weight=3)

@@ -67,7 +67,8 @@ class Durability(Checker):
         for (term, table, excuse), writes in groups.items():
             self.system.report(
                 'lost-commits' if table == ROWS else 'lost-local-commits',
-                f'{len(writes)} commits that {term.member} acknowledged on timeline {term.timeline} are missing',
+                f'{len(writes)} commits that {term.member} acknowledged on timeline {term.timeline} are missing, '
+                f'from row {writes[0].id} on',
                 *map(self.cluster.node, leaders),
                 excuse=excuse,
                 count=len(writes),
