@@ -344,10 +344,12 @@ package struct Rewind: Sendable {
     private func runPgRewind(
         arguments: [String], environment: [String: String], restoreCommand restore: String, by deadline: Moment
     ) async throws(ProgramError) -> ProgramResult {
+        let marker = PartialRewindMarker(dataDirectory: server.files.dataDirectory)
         var fetched: Set<String> = []
         while true {
-            let result = try await binaries.run(
-                .rewind, arguments, environment: environment, english: true, by: deadline)
+            let result = try await marker.protect(logger: logger) { () async throws(ProgramError) -> ProgramResult in
+                try await binaries.run(.rewind, arguments, environment: environment, english: true, by: deadline)
+            }
             logger.info(
                 "pg_rewind exit code=\(result.termination.status)\n stdout=\(result.output)\n stderr=\(result.errorOutput)"
             )
