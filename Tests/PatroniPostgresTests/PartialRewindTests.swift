@@ -13,17 +13,28 @@ import Testing
 @testable import PatroniSupport
 
 @Suite(.fewAtATime) struct PartialRewindTests {
-    @Test func `a rewind that fails while it copies prevents a start until the data is replaced`() async throws {
-        let (old, new) = (try TestMember("old"), try TestMember("new"))
-        try await withMembers(old, new) {
-            try await old.bootstrap()
-            try await new.clone(from: old)
-            try await new.startFollowing(old)
-            try await new.catchUp(with: old)
+    /// `old` is stopped, and `new` is a primary on timeline 2.
+    private func withDivergedPair(_ body: (_ old: TestMember, _ new: TestMember) async throws -> Void) async throws {
+        try await withReplicatingPair { old, new in
             try await new.promote()
             try await old.value("CREATE TABLE diverged ()")
             try await old.stop()
+            try await body(old, new)
+        }
+    }
 
+    private func marker(of member: TestMember) -> PartialRewindMarker {
+        PartialRewindMarker(dataDirectory: member.server.files.dataDirectory)
+    }
+
+    private func interruptRewind(of member: TestMember) async throws {
+        _ = try await marker(of: member).protect(from: Timeline(2)) { () async throws(ProgramError) -> ProgramResult in
+            throw .cancelled(executable: "pg_rewind")
+        }
+    }
+
+    @Test func `a rewind that fails while it copies prevents a start until the data is replaced`() async throws {
+        try await withDivergedPair { old, new in
             // pg_rewind truncates the target's files before it fetches their contents.
             let unreadable = new.server.files.dataDirectory.appending("unreadable")
             try AtomicFile.write(unreadable, "text", mode: 0)
@@ -33,16 +44,47 @@ import Testing
             }
             #expect(reason.contains("unreadable"))
             let server = try await old.database().server
-            let failure = await #expect(throws: JobFailure.self) {
+            await #expect(throws: PartialRewindMarker.startFailure) {
                 try await server.postmaster.start(.standby(.nobody), timeout: .seconds(20))
             }
-            #expect(failure == ServerLauncher.partialRewindFailure)
 
             try FileTree.remove(unreadable)
             try FileTree.remove(old.server.files.dataDirectory)
             try await old.clone(from: new)
-            #expect(!PartialRewindMarker(dataDirectory: old.server.files.dataDirectory).check())
+            try await marker(of: old).allowStart()
             #expect(!FileReading.exists(old.server.files.dataDirectory.appendingSuffix(".rewinding")))
+        }
+    }
+
+    @Test func `the same timeline can complete an interrupted rewind`() async throws {
+        try await withDivergedPair { old, new in
+            try await interruptRewind(of: old)
+            await #expect(throws: PartialRewindMarker.startFailure) { try await marker(of: old).allowStart() }
+            #expect(await old.rewind.run(from: ServerAddress(new.endpoint), by: soon()) == .rewound)
+            try await marker(of: old).allowStart()
+        }
+    }
+
+    @Test func `another timeline cannot complete an interrupted rewind`() async throws {
+        try await withDivergedPair { old, new in
+            try await interruptRewind(of: old)
+            try await new.stop()
+            try await new.startFollowing(nil)
+            try await new.promote()
+            let outcome = await old.rewind.run(from: ServerAddress(new.endpoint), by: soon())
+            #expect(outcome == .failed(PartialRewindMarker.changedSourceFailure.explanation, isFinal: true))
+            await #expect(throws: PartialRewindMarker.startFailure) { try await marker(of: old).allowStart() }
+        }
+    }
+
+    @Test func `an unreadable marker prevents a start and a rewind`() async throws {
+        try await withDivergedPair { old, new in
+            let path = old.server.files.dataDirectory.appendingSuffix(".rewinding")
+            try AtomicFile.write(path, "text", mode: 0)
+            let failure = try await #require(throws: JobFailure.self) { try await marker(of: old).allowStart() }
+            #expect(failure.explanation.contains(path.string))
+            let outcome = await old.rewind.run(from: ServerAddress(new.endpoint), by: soon())
+            #expect(outcome == .failed(failure.explanation, isFinal: true))
         }
     }
 }

@@ -15,25 +15,12 @@ import Testing
 @testable import PatroniSupport
 
 @Suite(.fewAtATime) struct RewindTests {
-    /// A primary and its streaming replica with a table in both.
-    private func pair(_ body: (_ old: TestMember, _ new: TestMember) async throws -> Void) async throws {
-        let (old, new) = (try TestMember("old"), try TestMember("new"))
-        try await withMembers(old, new) {
-            try await old.bootstrap()
-            try await old.value("CREATE TABLE t AS SELECT 1 AS id")
-            try await new.clone(from: old)
-            try await new.startFollowing(old)
-            try await new.catchUp(with: old)
-            try await body(old, new)
-        }
-    }
-
     private func position(of member: TestMember) async throws -> LocalWALEnd {
         try #require(LocalWALEnd(try await member.control.read(by: soon())))
     }
 
     @Test func `a primary that handed over everything follows without a rewind`() async throws {
-        try await pair { old, new in
+        try await withReplicatingPair { old, new in
             try await old.value("INSERT INTO t VALUES (2)")
             try await old.stop()
             let control = try await old.control.read(by: soon())
@@ -53,7 +40,7 @@ import Testing
     }
 
     @Test func `a crashed primary with rows of its own is rewound and follows`() async throws {
-        try await pair { old, new in
+        try await withReplicatingPair { old, new in
             try await new.stop()
             try await old.value("INSERT INTO t VALUES (2)")
             try await old.crash()
@@ -92,7 +79,7 @@ import Testing
     }
 
     @Test func `pg_rewind fetches removed WAL with the restore_command of recovery_conf`() async throws {
-        try await pair { old, new in
+        try await withReplicatingPair { old, new in
             try await new.promote()
             let segment = try #require(try await old.value("SELECT pg_walfile_name(pg_current_wal_lsn())"))
             for _ in 0..<2 { try await old.value("INSERT INTO t VALUES (2); SELECT pg_switch_wal()") }
@@ -108,7 +95,7 @@ import Testing
     @Test func `a rewound server has not diverged, although its WAL ends before the minimum recovery point`()
         async throws
     {
-        try await pair { old, new in
+        try await withReplicatingPair { old, new in
             try await new.stop()
             try await old.value("INSERT INTO t VALUES (2)")
             try await old.stop()
@@ -266,7 +253,7 @@ import Testing
     }
 
     @Test func `a leader that does not answer, or is a standby, answers nothing`() async throws {
-        try await pair { old, new in
+        try await withReplicatingPair { old, new in
             let local = LocalWALEnd.standby(Timeline(1), replayed: LSN(1))
             guard
                 case .unknown(let why) = await old.rewind.checkDivergence(

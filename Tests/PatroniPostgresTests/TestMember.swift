@@ -165,6 +165,19 @@ func withMembers(_ members: TestMember..., body: () async throws -> Void) async 
     try result.get()
 }
 
+/// Runs the body with a primary and its streaming replica, which both have the table `t`.
+func withReplicatingPair(_ body: (_ old: TestMember, _ new: TestMember) async throws -> Void) async throws {
+    let (old, new) = (try TestMember("old"), try TestMember("new"))
+    try await withMembers(old, new) {
+        try await old.bootstrap()
+        try await old.value("CREATE TABLE t AS SELECT 1 AS id")
+        try await new.clone(from: old)
+        try await new.startFollowing(old)
+        try await new.catchUp(with: old)
+        try await body(old, new)
+    }
+}
+
 func eventually(_ what: String, _ condition: () async throws -> Bool) async throws {
     let deadline = soon()
     while time.now < deadline {

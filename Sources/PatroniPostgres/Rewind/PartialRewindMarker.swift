@@ -1,15 +1,25 @@
 // Records that pg_rewind might have replaced only some files of the data directory.
 
-import Logging
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniPorts
 import SystemPackage
 
 /// A partly rewound directory mixes the files of two servers, but still has a valid control file, so PostgreSQL would
 /// start on it.
 ///
-/// The marker is a copy of that control file, and applies only while the two are equal. pg_rewind updates the control
-/// file last, so a completed rewind, a new base backup and a restore all invalidate the marker.
+/// The marker is a copy of that control file followed by the source's timeline, and applies only while the control file
+/// is unchanged. pg_rewind updates the control file last, so a completed rewind, a new base backup and a restore all
+/// invalidate the marker.
 struct PartialRewindMarker: Sendable {
+    static let startFailure = JobFailure(
+        """
+        pg_rewind did not complete, so the data directory might be inconsistent. HINT: Unless another rewind succeeds, \
+        run "patronictl reinit".
+        """)
+    static let changedSourceFailure = JobFailure(
+        "cannot complete an interrupted rewind, because the source is on a different timeline now")
+
     let dataDirectory: FilePath
 
     /// pg_rewind deletes the first file before it has finished, and the directory of the second might be read-only.
@@ -17,25 +27,29 @@ struct PartialRewindMarker: Sendable {
         [dataDirectory.appending("patroni.rewinding"), dataDirectory.appendingSuffix(".rewinding")]
     }
 
-    /// Returns whether the directory might be partly rewound, and removes an obsolete marker. This call blocks.
-    func check() -> Bool {
-        let markers = paths.compactMap { try? FileReading.bytes($0) }
-        if markers.isEmpty { return false }
-        if readControlFile().map({ markers.contains($0) }) ?? true { return true }
-        remove()
-        return false
+    /// Throws if the directory might be partly rewound. Otherwise removes an obsolete marker.
+    func allowStart() async throws(JobFailure) {
+        if try await perform({ () throws(FileError) in try applicableContents() }) != nil { throw Self.startFailure }
+        await offPool { remove() }
     }
 
     /// Sets the marker while `rewind` runs, and keeps it if pg_rewind has stopped after it could have changed a file.
-    func protect(
-        logger: Logger, _ rewind: () async throws(ProgramError) -> ProgramResult
-    ) async throws(ProgramError) -> ProgramResult {
-        let (wasPartial, control) = await offPool { (check(), readControlFile() ?? []) }
-        await offPool { write(control, logger) }
+    ///
+    /// Only the same source timeline can complete a partial rewind. pg_rewind copies the blocks that the two WALs
+    /// mention, so it would not replace blocks that an earlier run took from another history.
+    ///
+    /// - Throws: The reason why `rewind` has not run.
+    func protect(from source: Timeline, _ rewind: () async throws(ProgramError) -> ProgramResult)
+        async throws(JobFailure) -> Result<ProgramResult, ProgramError>
+    {
+        let previous = try await perform { () throws(FileError) in try applicableContents() }
+        let contents = try await perform { () throws(FileError) in try readControlFile() + Array("\(source)".utf8) }
+        if let previous, previous != contents { throw Self.changedSourceFailure }
+        try await perform { () throws(FileError) in try write(contents) }
         let result = await Result.of { () async throws(ProgramError) -> ProgramResult in try await rewind() }
-        let isPartial = wasPartial || Self.mightHaveStoppedMidway(result)
-        await offPool { if isPartial { write(control, logger) } else { remove() } }
-        return try result.get()
+        let isPartial = previous != nil || Self.mightHaveStoppedMidway(result)
+        await offPool { if isPartial { try? write(contents) } else { remove() } }
+        return result
     }
 
     private static func mightHaveStoppedMidway(_ result: Result<ProgramResult, ProgramError>) -> Bool {
@@ -49,13 +63,33 @@ struct PartialRewindMarker: Sendable {
         }
     }
 
-    private func readControlFile() -> [UInt8]? { try? FileReading.bytes(dataDirectory.appending("global/pg_control")) }
-
-    private func write(_ control: [UInt8], _ logger: Logger) {
-        let written = paths.filter { (try? AtomicFile.write($0, control)) != nil }
-        if written.isEmpty {
-            logger.warning("could not write \"patroni.rewinding\", which records an incomplete rewind")
+    private func perform<Value: Sendable>(_ body: @escaping @Sendable () throws(FileError) -> Value)
+        async throws(JobFailure) -> Value
+    {
+        do throws(FileError) { return try await offPool(body) } catch {
+            throw JobFailure("could not access the record of an incomplete rewind: \(error)")
         }
+    }
+
+    private func applicableContents() throws(FileError) -> [UInt8]? {
+        for path in paths where FileReading.exists(path) {
+            let contents = try FileReading.bytes(path)
+            if contents.starts(with: try readControlFile()) { return contents }
+        }
+        return nil
+    }
+
+    private func readControlFile() throws(FileError) -> [UInt8] {
+        try FileReading.bytes(dataDirectory.appending("global/pg_control"))
+    }
+
+    /// Throws only if no copy of the marker could be written.
+    private func write(_ contents: [UInt8]) throws(FileError) {
+        var errors: [FileError] = []
+        for path in paths {
+            do throws(FileError) { try AtomicFile.write(path, contents) } catch { errors.append(error) }
+        }
+        if errors.count == paths.count, let first = errors.first { throw first }
     }
 
     private func remove() {

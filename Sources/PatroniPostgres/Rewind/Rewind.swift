@@ -6,6 +6,7 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniHA
 import PatroniPlatform
+import PatroniPorts
 import PatroniSupport
 import SystemPackage
 
@@ -248,19 +249,18 @@ package struct Rewind: Sendable {
         }
         await keep()
         let connection = sourceConnection(leader)
-        var environment = await ServerConfiguration(server).writePassfileAndReturnEnvironment(for: connection)
-        environment["PGOPTIONS"] = SessionParameters(version: server.version).pgOptionsValue
-        let text = connection.withoutPassword().text(version: server.version)
-        logger.info("running pg_rewind from \(Redaction.redactText(text))")
-        // Allow a long timeout for reading `restore_command`, which can be slow on a busy host. Without that setting,
-        // pg_rewind might fail permanently.
-        let restore = await prepareRestoreCommand(by: time.now + .seconds(60))
+        let timeline: Timeline
+        do throws(SQLError) { timeline = try await currentTimeline(of: leader) } catch {
+            return .postponed("could not query the leader: \(error)")
+        }
+        let run: Result<ProgramResult, ProgramError>
+        do throws(JobFailure) { run = try await runPgRewind(from: connection, on: timeline, by: deadline) } catch {
+            return .failed(error.description, isFinal: true)
+        }
         let failure: String
         var wasKilled = false
         do throws(ProgramError) {
-            let result = try await runPgRewind(
-                arguments: pgRewindArguments(source: text, restoreCommand: restore), environment: environment,
-                restoreCommand: restore, by: deadline)
+            let result = try run.get()
             if result.isSuccess {
                 if Self.reportsSameTimeline(result.output + result.errorOutput) {
                     return await sameTimelineOutcome(for: leader)
@@ -289,6 +289,14 @@ package struct Rewind: Sendable {
         // The failed attempt might have damaged the control file (HA-401).
         let canTryAgain = (try? await controlDataReader.read(by: queryDeadline))?.allowsRewind == true
         return .failed(failure, isFinal: !canTryAgain)
+    }
+
+    private func currentTimeline(of source: ServerAddress) async throws(SQLError) -> Timeline {
+        let connection = try await SQLConnection.open(
+            server.settings.replicationConnection(to: source), by: queryDeadline, time: time)
+        let identity = try await ReplicationCommands.identifySystem(connection, by: queryDeadline)
+        await connection.close()
+        return identity.timeline
     }
 
     /// Returns PostgreSQL's error message if its configuration is invalid, and otherwise nil. A configuration error
@@ -338,48 +346,4 @@ package struct Rewind: Sendable {
 
     /// The deadline for one short query within a long job.
     private var queryDeadline: Moment { time.now + .seconds(10) }
-
-    /// Runs pg_rewind. If it fails because a WAL segment is missing, fetches the segment with `restore_command` and
-    /// runs pg_rewind again.
-    private func runPgRewind(
-        arguments: [String], environment: [String: String], restoreCommand restore: String, by deadline: Moment
-    ) async throws(ProgramError) -> ProgramResult {
-        let marker = PartialRewindMarker(dataDirectory: server.files.dataDirectory)
-        var fetched: Set<String> = []
-        while true {
-            let result = try await marker.protect(logger: logger) { () async throws(ProgramError) -> ProgramResult in
-                try await binaries.run(.rewind, arguments, environment: environment, english: true, by: deadline)
-            }
-            logger.info(
-                "pg_rewind exit code=\(result.termination.status)\n stdout=\(result.output)\n stderr=\(result.errorOutput)"
-            )
-            guard !result.isSuccess, !restore.isEmpty, !arguments.contains("--restore-target-wal"),
-                let segment = MissingWAL.segment(inOutput: result.errorOutput + result.output),
-                fetched.insert(segment).inserted, try await fetchSegment(segment, restoreCommand: restore, by: deadline)
-            else { return result }
-        }
-    }
-
-    /// The timeout for fetching one segment, which might come from a slow remote archive.
-    private static let restoreTimeout: Duration = .seconds(600)
-
-    private func fetchSegment(_ segment: String, restoreCommand restore: String, by deadline: Moment)
-        async throws(ProgramError) -> Bool
-    {
-        let line = ArchiveCommand.expand(
-            restore, path: server.files.walDirectory.appending(segment).string, file: segment)
-        guard let words = ParsedCommand(line) else { return false }
-        logger.info("Trying to fetch the missing wal: \(line)")
-        let limit = min(deadline, time.now + Self.restoreTimeout)
-        do throws(ProgramError) {
-            let result = try await binaries.run(words.executable, words.arguments, by: limit)
-            if !result.isSuccess { logger.info("Failed to fetch WAL segment \(segment) required for pg_rewind") }
-            return result.isSuccess
-        } catch {
-            guard case .timedOut = error else { throw error }
-            logger.warning(
-                "restore_command timed out and was terminated while fetching WAL segment \(segment) for pg_rewind")
-            return false
-        }
-    }
 }

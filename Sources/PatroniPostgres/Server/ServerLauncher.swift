@@ -10,12 +10,6 @@ import SystemPackage
 
 @PostgresActor
 struct ServerLauncher {
-    nonisolated static let partialRewindFailure = JobFailure(
-        """
-        pg_rewind did not complete, so the data directory might be inconsistent. HINT: Unless another rewind succeeds, \
-        run "patronictl reinit".
-        """)
-
     private let instance: LocalInstance
     private let tracker: PostmasterTracker
     private let connections: ServerConnections
@@ -50,8 +44,7 @@ struct ServerLauncher {
     /// Determines the configuration for `role` and launches the server with it.
     func start(as role: StartupRole, timeout: Duration) async throws(JobFailure) {
         await waitForOperatorPgCtlStopToReturn()
-        let marker = PartialRewindMarker(dataDirectory: instance.settings.dataDirectory)
-        if await offPool({ marker.check() }) { throw Self.partialRewindFailure }
+        try await PartialRewindMarker(dataDirectory: instance.settings.dataDirectory).allowStart()
         guard await tracker.terminateOrphans() else {
             throw JobFailure("could not terminate the processes left over from the previous postmaster")
         }

@@ -1,0 +1,70 @@
+// Runs the program pg_rewind, and fetches the WAL that it lacks.
+
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+import SystemPackage
+
+extension Rewind {
+    /// Runs pg_rewind. If it fails because a WAL segment is missing, fetches the segment with `restore_command` and
+    /// runs pg_rewind again.
+    ///
+    /// - Throws: The reason why pg_rewind has not run.
+    func runPgRewind(from source: ConnectionString, on timeline: Timeline, by deadline: Moment)
+        async throws(JobFailure) -> Result<ProgramResult, ProgramError>
+    {
+        var environment = await ServerConfiguration(server).writePassfileAndReturnEnvironment(for: source)
+        environment["PGOPTIONS"] = SessionParameters(version: server.version).pgOptionsValue
+        let text = source.withoutPassword().text(version: server.version)
+        logger.info("running pg_rewind from \(Redaction.redactText(text))")
+        // Allow a long timeout for reading `restore_command`, which can be slow on a busy host. Without that setting,
+        // pg_rewind might fail permanently.
+        let restore = await prepareRestoreCommand(by: time.now + .seconds(60))
+        let arguments = pgRewindArguments(source: text, restoreCommand: restore)
+        let marker = PartialRewindMarker(dataDirectory: server.files.dataDirectory)
+        var fetched: Set<String> = []
+        while true {
+            let run = try await marker.protect(from: timeline) { () async throws(ProgramError) -> ProgramResult in
+                try await binaries.run(.rewind, arguments, environment: environment, english: true, by: deadline)
+            }
+            guard case .success(let result) = run else { return run }
+            logger.info(
+                "pg_rewind exit code=\(result.termination.status)\n stdout=\(result.output)\n stderr=\(result.errorOutput)"
+            )
+            guard !result.isSuccess, !restore.isEmpty, !arguments.contains("--restore-target-wal"),
+                let segment = MissingWAL.segment(inOutput: result.errorOutput + result.output),
+                fetched.insert(segment).inserted
+            else { return run }
+            do throws(ProgramError) {
+                guard try await fetchSegment(segment, restoreCommand: restore, by: deadline) else { return run }
+            } catch { return .failure(error) }
+        }
+    }
+
+    /// The timeout for fetching one segment, which might come from a slow remote archive.
+    private static let restoreTimeout: Duration = .seconds(600)
+
+    private func fetchSegment(_ segment: String, restoreCommand restore: String, by deadline: Moment)
+        async throws(ProgramError) -> Bool
+    {
+        let line = ArchiveCommand.expand(
+            restore, path: server.files.walDirectory.appending(segment).string, file: segment)
+        guard let words = ParsedCommand(line) else { return false }
+        logger.info("Trying to fetch the missing wal: \(line)")
+        let limit = min(deadline, time.now + Self.restoreTimeout)
+        do throws(ProgramError) {
+            let result = try await binaries.run(words.executable, words.arguments, by: limit)
+            if !result.isSuccess { logger.info("Failed to fetch WAL segment \(segment) required for pg_rewind") }
+            return result.isSuccess
+        } catch {
+            guard case .timedOut = error else { throw error }
+            logger.warning(
+                "restore_command timed out and was terminated while fetching WAL segment \(segment) for pg_rewind")
+            return false
+        }
+    }
+}
