@@ -75,9 +75,11 @@ package struct Endpoint: Sendable, Hashable, Codable, CustomStringConvertible {
     }
 
     /// Reads `postgres://[user[:password]@]host[:port][/database][?…]`; the port defaults to 5432 (DCS-031).
-    package init?(connectionURL: String) {
-        guard let scheme = connectionURL.firstRange(of: "://") else { return nil }
-        var rest = connectionURL[scheme.upperBound...]
+    package init?(connectionURL: String) { self.init(url: connectionURL, defaultPort: 5432) }
+
+    package init?(url: String, defaultPort: Int) {
+        guard let scheme = url.firstRange(of: "://") else { return nil }
+        var rest = url[scheme.upperBound...]
         if let query = rest.firstIndex(of: "?") { rest = rest[..<query] }
         if let slash = rest.firstIndex(of: "/") {
             let name = rest[rest.index(after: slash)...]
@@ -85,7 +87,7 @@ package struct Endpoint: Sendable, Hashable, Codable, CustomStringConvertible {
             rest = rest[..<slash]
         }
         if let at = rest.lastIndex(of: "@") { rest = rest[rest.index(after: at)...] }
-        guard let split = Self.splitHostAndPort(String(rest), defaultPort: 5432) else { return nil }
+        guard let split = Self.splitHostAndPort(String(rest), defaultPort: defaultPort) else { return nil }
         (host, port) = split
     }
 

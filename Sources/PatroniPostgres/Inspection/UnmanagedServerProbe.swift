@@ -8,9 +8,9 @@ enum UnmanagedServerProbe {
     /// Returns whether the member's host accepts TCP connections to PostgreSQL, but not to the REST API. The kernel
     /// accepts a connection even if the postmaster is stalled.
     static func isListeningWithoutAgent(_ member: Member, by deadline: Moment, time: any TimeSource) async -> Bool {
-        guard let server = member.endpoint, let agent = member.apiURL.flatMap(Endpoint.init(connectionURL:)) else {
-            return false
-        }
+        guard let server = member.endpoint, let url = member.apiURL,
+            let agent = Endpoint(url: url, defaultPort: url.hasPrefix("https:") ? 443 : 80)
+        else { return false }
         // Names are resolved separately, because a hung lookup must not occupy a thread for file operations.
         func acceptsConnections(at endpoint: Endpoint) async -> Bool? {
             let addresses = await HostResolver.addresses(of: endpoint.host, by: deadline, time: time)
