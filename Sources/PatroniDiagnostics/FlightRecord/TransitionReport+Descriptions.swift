@@ -103,6 +103,8 @@ extension CycleRecord {
                 : "members that can still reach the leader: \(names.map(\.text).joined(separator: ", "))"
         case .ownPrimaryLiveness(.noSignOfLife): "rechecked PostgreSQL: no activity detected"
         case .ownPrimaryLiveness(.seen(let sign, _)): "rechecked PostgreSQL, last activity: \(sign.text)"
+        case .isFormerLeaderServerRunning(let isRunning):
+            "PostgreSQL on the former leader is \(isRunning ? "running" : "not responding")"
         case .upstreamSettingsChecked(.upToDate): nil
         case .upstreamSettingsChecked: "the recovery settings need to be updated"
         case .leaderLockOutcome(.acquireLeaderLock, let outcome, _),

@@ -13,8 +13,8 @@ enum LeaderRace {
         """,
         when: { $0.isLeaderLockFree && $0.runningServer != nil },
         [
-            lockOutcomeRules, eligibilityRules, RaceUnderFailsafe.rules, RestoredDCSRules.electionRules,
-            RequestedFailoverRace.rules,
+            lockOutcomeRules, [UnfencedLeaderRule.rule], eligibilityRules, RaceUnderFailsafe.rules,
+            RestoredDCSRules.electionRules, RequestedFailoverRace.rules,
             [UnrecordedPeerTimelineCheck.rule], RaceComparison.rules,
         ].flatMap(\.self))
 

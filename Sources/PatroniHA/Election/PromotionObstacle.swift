@@ -167,7 +167,7 @@ extension Reason {
         case .peerHasPriority(let peer, let theirs, let ours):
             .lowerPriority(than: peer, theirs: theirs, ours: ours)
         case .peerIsInPreferredSite(_, let site): .outsidePreferredSite(site)
-        case .primaryStillAlive(let peer): .otherMemberStillPrimary(peer)
+        case .primaryStillAlive(let peer), .formerLeaderRunsWithoutAgent(let peer): .otherMemberStillPrimary(peer)
         case .notPromotingInMaintenanceMode, .dataDirectoryEmptyWhilePaused, .notRunningWhilePaused: .maintenanceMode
         case .primaryWithoutLockWhilePaused: .primaryWithoutLock
         case .backingOffAfterFailedPromotion: .backingOffAfterFailedPromotion

@@ -39,10 +39,12 @@ package enum FactRequest: Sendable, Hashable, Codable {
     case leaderReachability(MemberName, [MemberName])
     /// Check once more whether this member's unresponsive primary is still alive.
     case ownPrimaryLiveness
+    /// Check whether PostgreSQL is running on this member, without the help of its agent.
+    case serverOfFormerLeader(MemberName)
 
     private enum CodingKeys: String, CodingKey {
         case statusOfPeers, failsafeConsent = "failsafe", upstreamSettingsCheck = "upstream", leaderReachability =
-            "whoHears", ownPrimaryLiveness = "liveness"
+            "whoHears", ownPrimaryLiveness = "liveness", serverOfFormerLeader
     }
     private enum FailsafeConsentCodingKeys: String, CodingKey { case _0, by }
 }

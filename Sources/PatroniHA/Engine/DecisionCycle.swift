@@ -53,6 +53,7 @@ package enum CycleStepResult: Sendable, Hashable, Codable {
     case membersReachingLeader([MemberName])
     case upstreamSettingsChecked(RecoverySettingsStatus)
     case ownPrimaryLiveness(PrimaryLiveness)
+    case isFormerLeaderServerRunning(Bool)
     /// The members' responses in failsafe mode, and the resulting lease.
     case failsafeResponses(FailsafeResponses, Lease)
     /// The outcome of renewing or acquiring the leader lock, and the resulting lease.
@@ -66,7 +67,7 @@ package enum CycleStepResult: Sendable, Hashable, Codable {
         case peerStatuses = "peers", membersReachingLeader = "hearing", upstreamSettingsChecked = "upstream",
             ownPrimaryLiveness = "liveness", failsafeResponses = "failsafe", leaderLockOutcome = "leaderKey",
             dcsWriteOutcome = "written",
-            actionPerformed = "done", cancelledJobEnded = "ended"
+            actionPerformed = "done", cancelledJobEnded = "ended", isFormerLeaderServerRunning
     }
 }
 
@@ -115,6 +116,7 @@ package struct DecisionCycle: Sendable, Hashable {
         case .membersReachingLeader(let names): facts.membersReachingLeader = names
         case .upstreamSettingsChecked(let state): facts.upstream = state
         case .ownPrimaryLiveness(let liveness): facts.ownPrimaryLiveness = liveness
+        case .isFormerLeaderServerRunning(let isRunning): facts.isFormerLeaderServerRunning = isRunning
         case .failsafeResponses(let responses, let lease):
             facts.failsafeResponses = responses
             observation.lease = lease

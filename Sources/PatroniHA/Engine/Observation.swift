@@ -145,6 +145,7 @@ package struct CycleFacts: Sendable, Hashable {
     package var upstream: RecoverySettingsStatus?
     /// Whether this member's unresponsive primary showed a sign of life in the check that precedes killing it.
     package var ownPrimaryLiveness: PrimaryLiveness?
+    package var isFormerLeaderServerRunning: Bool?
     package var lockRenewal: LeaderLockOutcome?
     package var lockAcquisition: LeaderLockOutcome?
     /// The other members' responses to the failsafe request.

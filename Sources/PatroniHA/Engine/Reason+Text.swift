@@ -88,6 +88,11 @@ extension Reason {
             "\(notHealthiest): replication lag of \(lag) exceeds maximum_lag_on_failover"
         case .primaryStillAlive(let peer):
             "\(notHealthiest): Primary (\(peer)) is still alive"
+        case .formerLeaderRunsWithoutAgent(let leader):
+            """
+            not promoting because PostgreSQL is still running on \(leader), whose agent stopped responding in \
+            maintenance mode (start that agent, or stop that server)
+            """
         case .peerIsAhead(let peer):
             "\(notHealthiest): Wal position of \(peer) is ahead of my wal position"
         case .peerIsInPreferredSite(let peer, let site):

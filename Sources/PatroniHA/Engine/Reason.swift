@@ -47,6 +47,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case olderTimeline(own: Timeline?, recorded: Timeline)
     case tooFarBehind(ByteCount)
     case primaryStillAlive(MemberName)
+    case formerLeaderRunsWithoutAgent(MemberName)
     case peerIsAhead(MemberName)
     case peerHasPriority(MemberName, theirs: Int, ours: Int)
     case peerIsInPreferredSite(MemberName, Site)
@@ -219,7 +220,7 @@ package enum Reason: Sendable, Hashable, Codable {
             releasedLockWatchdogUnusable = "releasedWithoutWatchdog", olderTimeline, tooFarBehind
         case primaryStillAlive, peerIsAhead, peerHasPriority, peerIsInPreferredSite, notPromotingInMaintenanceMode =
             "notHealthiestWhilePaused", backingOffAfterFailedPromotion =
-            "backingOff", healthiestInLeaderRace = "healthiest", lostRace
+            "backingOff", healthiestInLeaderRace = "healthiest", lostRace, formerLeaderRunsWithoutAgent
         case lockAcquisitionOutcomeUnknown = "raceUndecided", yieldingToCandidate = "yieldingTo", notSynchronous,
             raceBackoff, notInFailsafeMap, mayHaveFailsafePromise =
             "mayHavePromised", boundByFailsafePromise = "promisedToWait"

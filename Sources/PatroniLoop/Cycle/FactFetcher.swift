@@ -45,6 +45,9 @@ final class FactFetcher {
             return .membersReachingLeader(
                 await peers.membersReaching(leader, among: members, by: now + .milliseconds(500)))
         case .ownPrimaryLiveness: return .ownPrimaryLiveness(await monitor.checkLiveness(by: now + .milliseconds(800)))
+        case .serverOfFormerLeader(let name):
+            guard let member = cluster.lastKnownMember(name) else { return .isFormerLeaderServerRunning(false) }
+            return .isFormerLeaderServerRunning(await monitor.isServerRunning(onLeader: member, by: now + .seconds(2)))
         case .upstreamSettingsCheck(let target):
             let (upstream, deadline) = (cluster.upstream(for: target, settings), now + Timeouts.query)
             let state = await withDeadline(deadline + Timeouts.queryOverrunGrace, time: time) { [replication] in

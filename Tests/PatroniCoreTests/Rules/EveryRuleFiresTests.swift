@@ -17,7 +17,7 @@ enum EveryRule {
         + SynchronousRaceTests.rows
         + HoldingTheLockTests.rows + FollowingTests.rows + SealedFailoverTests.rows + SuccessorsTests.rows
         + DuplicateMemberTests.rows + RestoredDCSTests.rows + UpgradingTests.rows + SuspensionTests.rows
-        + ClusterRestoreTests.rows + SiteTests.rows + PlannedHandoverTests.rows
+        + ClusterRestoreTests.rows + SiteTests.rows + PlannedHandoverTests.rows + UnfencedLeaderTests.rows
 
     static let names: [String] = Rules.tables.flatMap { table in table.rules.map { "\(table.name)/\($0.name)" } }
 

@@ -11,6 +11,7 @@ struct World: Sendable, Hashable {
     var peers: [PeerStatus] = [.silent("alpha"), .standby("beta"), .standby("gamma")]
     var hearing: [MemberName] = []
     var liveness = PrimaryLiveness.noSignOfLife
+    var isFormerLeaderServerRunning = false
     var upstream: RecoverySettingsStatus = .upToDate
     var failsafe: [FailsafeReply] = [.accepted("beta"), .accepted("gamma")]
     /// How long each question and each deed takes.
@@ -30,6 +31,7 @@ struct World: Sendable, Hashable {
         }
         switch decision {
         case .fetch(.ownPrimaryLiveness): return .ownPrimaryLiveness(liveness)
+        case .fetch(.serverOfFormerLeader): return .isFormerLeaderServerRunning(isFormerLeaderServerRunning)
         case .fetch(.leaderReachability): return .membersReachingLeader(hearing)
         case .act(.takeOverInSealedFailover, _):
             return .leaderLockOutcome(.takeOverInSealedFailover, acquisition, lease(acquisition))
