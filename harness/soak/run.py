@@ -88,7 +88,7 @@ class Run:
         number, start, threads = len(self.periods) + 1, self.history.now, []
         for step in episode:
             event = self._wait_for_trigger(step)
-            threads.append(threading.Thread(target=self._perform, args=(step, number, event), daemon=True))
+            threads.append(threading.Thread(target=self._perform, args=(step, episode, number, event), daemon=True))
             threads[-1].start()
         # Like a service manager, the harness restarts an agent that has exited.
         while any(thread.is_alive() for thread in threads):
@@ -136,14 +136,14 @@ class Run:
             return self.cluster.node(event.member), replica
         return primary if step.target == PRIMARY else replica, replica
 
-    def _perform(self, step: Step, episode: int, event: Event | None) -> None:
-        action = ACTIONS[step.action]
-        span = Span(action.name, action.category, episode, self.history.now, is_disruptive=action.category == FAULT)
+    def _perform(self, step: Step, episode: Episode, number: int, event: Event | None) -> None:
+        action, planned = ACTIONS[step.action], [other.action for other in episode]
+        span = Span(action.name, action.category, number, self.history.now, is_disruptive=action.category == FAULT)
         self.history.spans.append(span)
         try:
             if self.cluster.is_python and not action.is_portable:
                 raise Skipped('Patroni lacks this command')
-            action.run(Context(self.system, span, *self._select(step, event), step.seconds, step.seed))
+            action.run(Context(self.system, span, *self._select(step, event), step.seconds, step.seed, planned))
         except Skipped as reason:
             span.has_run, span.is_disruptive, span.outcome = False, False, f'skipped: {reason}'
         except Exception:  # noqa: BLE001

@@ -9,7 +9,7 @@ from lab.wait import poll
 
 from ..cluster import SCOPE
 from ..node import POSTGRES
-from .registry import OPERATOR, SLOWNESS, Context, Skipped, action
+from .registry import ACTIONS, FAULT, OPERATOR, SLOWNESS, Context, Skipped, action
 
 # A stop waits for the faults of its episode.
 STOP_TIMEOUT = 300
@@ -104,6 +104,14 @@ def edit_config(context: Context) -> None:
             context.require_effect('the DCS does not have the new value', is_stored)
 
 
+def _can_resume_unattended(context: Context) -> bool:
+    """If at most one agent exits and nothing else fails, the replicas must detect a primary that runs without its agent."""
+    failures = [
+        name for name in context.planned if ACTIONS[name].category == FAULT or name in ('stop-agent', 'slow-link', 'restore-dcs')
+    ]
+    return failures in ([], ['stop-agent'], ['kill-agent'])
+
+
 @action(OPERATOR, weight=1.5)
 def pause(context: Context) -> None:
     def is_stored() -> bool:
@@ -111,10 +119,11 @@ def pause(context: Context) -> None:
         return stored is None or bool(stored.get('pause')) or context.episode_includes('restore-dcs', 'pause')
 
     def is_resume_declined() -> bool:
-        """The operator heeds a warning about split-brain, as the manual requires, and checks nothing else."""
+        """An operator heeds a warning about split-brain, as the manual requires, but a script does not."""
+        answer = '' if _can_resume_unattended(context) else 'n\n'
         with context.system.configuration_lock:
             context.span.outcome = ''
-            return 'Aborting resume' in context.control('resume', SCOPE, answer='n\n').output
+            return 'Aborting resume' in context.control('resume', SCOPE, answer=answer).output
 
     with context.system.configuration_lock:
         if 'Success: cluster management is paused' in context.control('pause', SCOPE).output:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from lab.wait import poll
@@ -23,9 +23,15 @@ class Skipped(Exception):
 
 
 class Context:
-    """`node` is the member that the schedule has selected, and `replica` is the selected replica in any case."""
+    """`node` is the member that the schedule has selected, and `replica` is the selected replica in any case.
 
-    def __init__(self, system: System, span: Span, node: Node, replica: Node, seconds: float, seed: int) -> None:
+    `planned` has the actions of all steps of the episode, including those that have not started.
+    """
+
+    def __init__(
+        self, system: System, span: Span, node: Node, replica: Node, seconds: float, seed: int, planned: Sequence[str]
+    ) -> None:
+        self.planned = planned
         self.system, self.cluster, self.history, self.span = system, system.cluster, system.history, span
         self.node, self.replica, self.seconds, self.random = node, replica, seconds, random.Random(seed)
 
