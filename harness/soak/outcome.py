@@ -9,6 +9,7 @@ from pathlib import Path
 
 from lab import Failed
 
+from .decoding import decode
 from .history import Finding, Span
 
 PASSED, INCOMPLETE, FAILED, HARNESS_ERROR = 'passed', 'incomplete', 'FAILED', 'HARNESS ERROR'
@@ -52,12 +53,10 @@ class Outcome:
     @staticmethod
     def load(directory: Path) -> Outcome:
         try:
-            fields = json.loads((directory / 'outcome.json').read_text())
-            for name, kind in (('episodes', EpisodeFigures), ('spans', Span), ('findings', Finding)):
-                fields[name] = [kind(**entry) for entry in fields[name]]
-            return Outcome(**fields)
-        except (OSError, ValueError, KeyError, TypeError) as error:
-            raise Failed(f'could not read the outcome in "{directory}": {error!r}') from error
+            outcome: Outcome = decode(Outcome, json.loads((directory / 'outcome.json').read_text()), 'outcome')
+        except (OSError, ValueError) as error:
+            raise Failed(f'could not read the outcome in "{directory}": {error}') from error
+        return outcome
 
     @staticmethod
     def load_all(results: Path) -> list[Outcome]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import time
 from typing import NamedTuple
 
@@ -20,6 +21,11 @@ class Problem(NamedTuple):
     text: str
     node: Node | None = None
     needs_leader: bool = False
+
+
+def _last_error(node: Node | None) -> str:
+    errors = re.findall(r'(?:ERROR|FATAL|PANIC): +(.*)', node.log.read_text(errors='replace')) if node else []
+    return f' (last error: {errors[-1][:200]})' if errors else ''
 
 
 class Recovery:
@@ -45,7 +51,7 @@ class Recovery:
         has_lost_data = any(span.action == 'lose-disk' for span in spans)
         self._system.report(
             'no-recovery',
-            f'{RECOVERY_TIMEOUT} s after the last step, {problem.text}',
+            f'{RECOVERY_TIMEOUT} s after the last step, {problem.text}{_last_error(problem.node)}',
             *([problem.node] if problem.node else self._system.leaders(min((span.start for span in spans), default=0))),
             excuse='no remaining member is known to have all commits' if problem.needs_leader and has_lost_data else '',
         )

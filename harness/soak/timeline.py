@@ -8,6 +8,11 @@ from .history import History
 from .outcome import Outcome
 
 COLOURS = {'operator': '#9ecae1', 'repair': '#9ecae1', 'fault': '#fc9272', 'slowness': '#fed976', 'load': '#d9d9d9'}
+FAILURE_COLOUR, FINDING_COLOUR = '#cb181d', '#969696'
+LEGEND = {name: colour for name, colour in COLOURS.items() if name != 'repair'} | {
+    '!!! bug': FAILURE_COLOUR,
+    '! allowed or known': FINDING_COLOUR,
+}
 MARGIN, ROW_HEIGHT, PIXELS_PER_SECOND = 110, 22, 5
 
 
@@ -62,7 +67,7 @@ def as_svg(history: History, outcome: Outcome, members: Sequence[str]) -> str:
         (
             finding.time,
             finding.time + 0.5,
-            '#cb181d' if finding.is_failure else '#969696',
+            FAILURE_COLOUR if finding.is_failure else FINDING_COLOUR,
             f'{"!!!" if finding.is_failure else "!"} {finding.kind}',
             str(finding),
         )
@@ -76,8 +81,10 @@ def as_svg(history: History, outcome: Outcome, members: Sequence[str]) -> str:
         bar(len(members) + 1 + row, start, end, colour, label, tooltip)
     width, height = (
         max(7 * len(outcome.setup) + 120, MARGIN + int(history.now * PIXELS_PER_SECOND) + 120),
-        (len(labels) + len(free_from) + 2) * ROW_HEIGHT,
+        (len(labels) + len(free_from) + 3) * ROW_HEIGHT,
     )
+    for index, (label, colour) in enumerate(LEGEND.items()):
+        bar(len(labels) + len(free_from), index * 24, index * 24 + 22, colour, label)
     grid = [
         f'<path d="M{x} {ROW_HEIGHT + 4}V{height}" stroke="#e5e5e5"/><text x="{x + 3}" y="{ROW_HEIGHT + 14}">{second} s</text>'
         for second in range(0, int(history.now), 30)
