@@ -4,6 +4,7 @@ import Glibc
 import TestSupport
 import Testing
 
+@testable import PatroniClusterModel
 @testable import PatroniSupport
 
 extension IntegrationTests {
@@ -33,6 +34,49 @@ extension IntegrationTests {
                 #expect(try await cluster.waitForLeader().name == leader.name)
                 #expect(try await leader.timeline() == 1)
             }
+        }
+
+        @Test func `a restore of etcd revives no aborted restore and reverts no major upgrade`() async throws {
+            let lab = try await Lab.shared.value
+            try await TestCluster.with(.etcd3, members: [lab.ours]) { cluster in
+                let leader = try await cluster.waitForLeader()
+                let postmaster = await leader.postmasterPID()
+                let current = try #require(SystemIdentifier(try await cluster.key("initialize")))
+                let previous = try #require(SystemIdentifier("7000000000000000001"))
+                var restore = ClusterRestore(
+                    RestoreRequest(to: .latest), of: current, at: WallTime(microseconds: 0), after: nil)
+                let upgrade = MajorUpgrade(UpgradeRequest(version: 15, binDirectory: nil))
+                    .activatingDatabase(current, insteadOf: previous).advanced(to: .done)
+
+                // The agent must see only the keys from after the backup.
+                try await leader.killAgent()
+                try await Self.write(["initialize": previous.text, "restore": restore.storedText], in: cluster)
+                try await Self.backUp(cluster)
+                restore.step = .cancelled
+                let keys = ["initialize": current.text, "restore": restore.storedText, "upgrade": upgrade.json.text()]
+                try await Self.write(keys, in: cluster)
+                try leader.start()
+                try await eventually("the agent has saved the plans") {
+                    let saved = try await Shell.check("cat \(leader.dataDirectory)/patroni.dcs")
+                    return saved.contains("cancelled") && saved.contains("upgrade_version") ? true : nil
+                }
+                _ = try await cluster.waitForLeader()
+
+                let etcd = try await Self.restore(cluster)
+                for (name, value) in keys {
+                    try await eventually("the leader has rewritten /\(name)") {
+                        try await cluster.key(name) == value ? true : nil
+                    }
+                }
+                #expect(try await cluster.waitForLeader().name == leader.name)
+                #expect(await leader.postmasterPID() == postmaster)
+                try await etcd?.end(SIGKILL)
+            }
+        }
+
+        private static func write(_ keys: [String: String], in cluster: TestCluster) async throws {
+            let etcd = try #require(cluster.etcd)
+            for (name, value) in keys { try await etcd.put("/service/\(cluster.scope)/\(name)", value) }
         }
 
         private static func restoreAndClone(on store: StoreKind) async throws {

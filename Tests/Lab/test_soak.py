@@ -136,12 +136,11 @@ class ReportTests(unittest.TestCase):
         self.assertEqual(Outcome(1, '', findings=[Finding('lost-commits', 1, '', excuse='asynchronous')]).verdict, PASSED)
 
     def test_a_known_bug_requires_its_circumstances(self):
-        lost, restores = Finding('lost-commits', 1, '', episode=1), [span('restore', 0, 10), span('restore-dcs', 30, 31)]
-        self.assertEqual(issue_of(lost, [*restores, span('back-up-dcs', 20, 21)]), 0)
-        self.assertEqual(issue_of(lost, [*restores, span('back-up-dcs', 5, 6)]), 52)
+        self.assertEqual(issue_of(Finding('consumer-gap', 1, 'the consumer missed 3 commits after a restore')), 53)
+        self.assertEqual(issue_of(Finding('consumer-gap', 1, 'the consumer missed 3 commits although it had the slot')), 0)
 
     def test_reassurance_during_a_write_outage_is_not_a_known_bug(self):
-        self.assertEqual(issue_of(Finding('false-reassurance', 1, 'no commit was acknowledged for 15 s'), []), 0)
+        self.assertEqual(issue_of(Finding('false-reassurance', 1, 'no commit was acknowledged for 15 s')), 0)
 
     def test_only_simultaneous_actions_count_as_a_pair(self):
         outcome = Outcome(1, '', spans=[span('restart', 0, 2), span('pause', 1, 5), span('reload', 3, 4)])

@@ -110,12 +110,11 @@ class Run:
         return has_recovered
 
     def classify_findings(self) -> None:
-        actions = [span for span in self.history.spans if span.has_run]
         findings = self.history.findings[self._classified :]
         self._classified += len(findings)
         for finding in findings:
             finding.episode = len(self.periods)
-            finding.issue = 0 if finding.excuse or self.cluster.is_python else issue_of(finding, actions)
+            finding.issue = 0 if finding.excuse or self.cluster.is_python else issue_of(finding)
 
     def _spans(self, episode: int) -> list[Span]:
         return [span for span in self.history.spans if span.episode == episode and span.has_run]

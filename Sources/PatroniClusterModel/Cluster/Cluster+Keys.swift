@@ -92,11 +92,19 @@ package struct IncrementalClusterParser: Sendable {
         case ClusterKey.successors: cluster.successors = TakeoverList(stored: stored?.value, version: stored?.version)
         case ClusterKey.history: cluster.history = stored.flatMap { TimelineHistory(stored: $0.value) }
         case ClusterKey.timeline: cluster.newestReservedTimeline = stored.flatMap { Timeline(stored: $0.value) }
-        case ClusterKey.upgrade: cluster.upgrade = stored.flatMap { MajorUpgrade(stored: $0.value) }
-        case ClusterKey.restore: cluster.restore = stored.flatMap { ClusterRestore(stored: $0.value) }
+        case ClusterKey.upgrade, ClusterKey.restore: applyPlans()
         case ClusterKey.failsafe: cluster.failsafe = stored.flatMap { Self.parseFailsafe($0.value) }
         default: if key.hasPrefix(ClusterKey.members) { applyMember(key, stored) }
         }
+    }
+
+    private mutating func applyPlans() {
+        let (restore, upgrade) = (keys[ClusterKey.restore], keys[ClusterKey.upgrade])
+        cluster.restore = restore.flatMap { ClusterRestore(stored: $0.value) }
+        cluster.upgrade = upgrade.flatMap { MajorUpgrade(stored: $0.value) }
+        cluster.planVersions =
+            restore == nil && upgrade == nil
+            ? nil : OperationPlans.Versions(restore: restore?.version, upgrade: upgrade?.version)
     }
 
     /// Reads `status`, or falls back to `optime/leader`, which is the only key that Patroni before 2.1.0 uses.

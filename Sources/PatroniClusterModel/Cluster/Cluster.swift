@@ -77,11 +77,12 @@ package struct Cluster: Sendable, Hashable {
         var newestReservedTimeline: Timeline?
         var upgrade: MajorUpgrade?
         var restore: ClusterRestore?
+        var planVersions: OperationPlans.Versions?
         var warnings: [String] = []
 
         private enum CodingKeys: String, CodingKey {
             case initialize, configuration, leader, status, members, failover, sync, successors, history, failsafe
-            case newestReservedTimeline = "claimedTimeline", upgrade, restore, warnings = "complaints"
+            case newestReservedTimeline = "claimedTimeline", upgrade, restore, planVersions, warnings = "complaints"
         }
     }
 
@@ -162,6 +163,12 @@ package struct Cluster: Sendable, Hashable {
     package var restore: ClusterRestore? {
         get { keys[0].restore }
         set { keys[0].restore = newValue }
+    }
+
+    /// The versions of the keys `restore` and `upgrade`, or nil if neither exists.
+    package var planVersions: OperationPlans.Versions? {
+        get { keys[0].planVersions }
+        set { keys[0].planVersions = newValue }
     }
 
     /// Warnings about malformed DCS keys, for the agent's log. The parser never guesses what a malformed value means.

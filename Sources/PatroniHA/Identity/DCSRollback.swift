@@ -44,6 +44,8 @@ package struct DCSRollback: Sendable, Hashable, Codable {
 package struct DCSRollbackDetector: Sendable, Hashable {
     package private(set) var rollback: DCSRollback?
     package private(set) var lastSeen: LastSeenDCSState
+    /// The plans that replace those of a restored DCS until their keys are written again, or nil if there is no difference.
+    package private(set) var reconciledPlans: OperationPlans?
     private var successorsKeyVersion: KeyVersion?
     /// When the last seen leader acquired the leader lock, or when the DCS rollback happened if that is later.
     private var leaderSince: Moment?
@@ -67,9 +69,11 @@ package struct DCSRollbackDetector: Sendable, Hashable {
         // A missing `successors` key does not indicate a rollback, because a leader deletes that key when etcd is full.
         // Only an older version of the key indicates a rollback.
         let successors = cluster.successors.version ?? successorsKeyVersion
+        let (plans, knownPlans) = (cluster.planVersions, lastSeen.plans.versions)
         return cluster.sync.version.precedes(lastSeen.sync.version) && !isSyncKeyDeleted(in: cluster, settings)
             || successors.precedes(successorsKeyVersion)
             || (cluster.configuration?.version).precedes(lastSeen.configurationVersion)
+            || (plans?.restore).precedes(knownPlans.restore) || (plans?.upgrade).precedes(knownPlans.upgrade)
             || cluster.newestTimeline < lastSeen.newestTimeline ?? Timeline(1)
             || lastSeen.systemIdentifier != nil && cluster.initialize == .absent
     }
@@ -104,9 +108,15 @@ package struct DCSRollbackDetector: Sendable, Hashable {
         if cluster.newestTimeline <= lastSeen.newestTimeline ?? Timeline(1) {
             new.lockReclaimDeadline = reclaimDeadline
         }
+        // After `patronictl remove`, an operator can restart the cluster from a member whose data a plan has replaced.
+        let isRemoved = cluster.configuration == nil && reclaimDeadline == nil
+        let plans = (isRemoved ? OperationPlans() : lastSeen.plans).reconciled(with: cluster)
         self = DCSRollbackDetector()
-        rollback = new
+        (rollback, reconciledPlans) = (new, plans == OperationPlans(cluster) ? nil : plans)
     }
+
+    /// Returns `cluster` with ``reconciledPlans`` in place of the plans that came from a backup.
+    package func correctingPlans(in cluster: Cluster) -> Cluster { reconciledPlans?.applied(to: cluster) ?? cluster }
 
     /// Records a DCS read. `settings` are those from before that read.
     package mutating func observe(_ cluster: Cluster, me: MemberName, at now: Moment, _ settings: ClusterSettings) {
@@ -122,11 +132,12 @@ package struct DCSRollbackDetector: Sendable, Hashable {
         recordClaimedTimeline(cluster.newestTimeline)
         lastSeen.historyTimeline = cluster.timeline
         lastSeen.configurationVersion = cluster.configuration?.version
-        lastSeen.systemIdentifier = cluster.initialize.systemIdentifier
+        lastSeen.systemIdentifier = cluster.systemIdentifier
+        lastSeen.plans = OperationPlans(cluster)
         // Discard the rollback if the system identifier has changed. A new cluster with the same name, for example
         // after `patronictl remove`, is unrelated to the former cluster.
         if let identifier = lastSeen.systemIdentifier, identifier != rollback?.systemIdentifier ?? identifier {
-            rollback = nil
+            (rollback, reconciledPlans) = (nil, nil)
         }
         if cluster.leaderName != lastSeen.leader || leaderSince == nil {
             (lastSeen.leader, leaderSince) = (cluster.leaderName, now)

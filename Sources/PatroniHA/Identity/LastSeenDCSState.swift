@@ -16,6 +16,7 @@ package struct LastSeenDCSState: Sendable, Hashable {
     package var newestTimeline: Timeline?
     package var systemIdentifier: SystemIdentifier?
     package var leader: MemberName?
+    package var plans = OperationPlans()
 
     package init() {}
 
@@ -29,6 +30,10 @@ package struct LastSeenDCSState: Sendable, Hashable {
         object["newest_timeline"] = newestTimeline.map { .int(Int64($0.rawValue)) }
         object["system_identifier"] = systemIdentifier.map { .string($0.text) }
         object["leader"] = leader.map { .string($0.text) }
+        object["restore"] = plans.restore.map { .string($0.storedText) }
+        object["restore_version"] = plans.versions.restore.map { .string($0.text) }
+        object["upgrade"] = plans.upgrade.map { .string($0.json.text()) }
+        object["upgrade_version"] = plans.versions.upgrade.map { .string($0.text) }
         return object.text()
     }
 
@@ -44,5 +49,9 @@ package struct LastSeenDCSState: Sendable, Hashable {
         newestTimeline = object["newest_timeline"]?.int.flatMap(Timeline.init(number:))
         systemIdentifier = object["system_identifier"]?.string.flatMap(SystemIdentifier.init)
         leader = object["leader"]?.string.map { MemberName($0) }
+        plans.restore = object["restore"]?.string.flatMap(ClusterRestore.init(stored:))
+        plans.versions.restore = object["restore_version"]?.string.map { KeyVersion($0) }
+        plans.upgrade = object["upgrade"]?.string.flatMap(MajorUpgrade.init(stored:))
+        plans.versions.upgrade = object["upgrade_version"]?.string.map { KeyVersion($0) }
     }
 }

@@ -37,7 +37,8 @@ struct CycleLayer {
         actionExecutor = ActionExecutor(
             config: state.config, cluster: state.cluster, postgres: state.postgres, lease: state.lease,
             leaseKeeper: leadership.leaseKeeper, jobRunner: services.jobRunner, jobDispatcher: operations.jobDispatcher,
-            seals: status.sealKeeper, syncReplication: leadership.syncReplication, publisher: status.publisher,
+            seals: status.sealKeeper, rollbackHandler: leadership.dcsRollbackHandler,
+            syncReplication: leadership.syncReplication, publisher: status.publisher,
             board: status.statusBoard, dcs: ports.dcs, replication: ports.server.replication,
             bootstrapper: ports.server.bootstrapper,
             callbacks: ports.callbacks, time: ports.time, log: ports.logger)

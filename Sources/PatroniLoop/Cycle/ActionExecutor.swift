@@ -17,6 +17,7 @@ final class ActionExecutor {
     private let jobRunner: JobRunner
     private let jobDispatcher: JobDispatcher
     private let seals: SealKeeper
+    private let rollbackHandler: DCSRollbackHandler
     private let syncReplication: SyncReplicationManager
     private let publisher: StatusPublisher
     private let board: StatusBoard
@@ -30,6 +31,7 @@ final class ActionExecutor {
     init(
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, lease: LeaseStatus,
         leaseKeeper: LeaseKeeper, jobRunner: JobRunner, jobDispatcher: JobDispatcher, seals: SealKeeper,
+        rollbackHandler: DCSRollbackHandler,
         syncReplication: SyncReplicationManager, publisher: StatusPublisher, board: StatusBoard, dcs: any DCSClient,
         replication: any ReplicationControl, bootstrapper: any Bootstrapping, callbacks: any RoleCallbacks,
         time: any TimeSource, log: Logger
@@ -42,6 +44,7 @@ final class ActionExecutor {
         self.jobRunner = jobRunner
         self.jobDispatcher = jobDispatcher
         self.seals = seals
+        self.rollbackHandler = rollbackHandler
         self.syncReplication = syncReplication
         self.publisher = publisher
         self.board = board
@@ -166,6 +169,8 @@ final class ActionExecutor {
             guard outcome.isWritten else { return outcome }
             leaseKeeper.record(.syncKeyNamesThisLeader)
         }
+        let outcome = await rollbackHandler.rewritePlans()
+        guard outcome.isWritten else { return outcome }
         cluster.recordRollbackRepair()
         return .written(nil)
     }

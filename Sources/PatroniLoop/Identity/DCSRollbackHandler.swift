@@ -60,6 +60,30 @@ final class DCSRollbackHandler {
         if deadline != nil { takeoverLists.revert(to: restored, requestedAt: start) }
     }
 
+    /// Replaces the plans that came from a backup with the reconciled ones. Only the leader calls this method.
+    func rewritePlans(isolation: isolated any Actor = #isolation) async -> WriteOutcome {
+        guard let plans = cluster.rollbackDetector.reconciledPlans else { return .written(nil) }
+        let stored: Cluster
+        do throws(DCSError) { stored = try await dcs.readLatestCluster(by: lease.dcsRequestDeadline()) } catch {
+            return .unknown(error)
+        }
+        let desired = plans.applied(to: stored)
+        if let plan = desired.restore, plan != stored.restore {
+            let outcome = await dcs.writeRestore(plan, over: stored.restore, by: lease.dcsRequestDeadline())
+            guard outcome.isWritten else { return outcome }
+            log.warning("corrected the restore to \(plan.request) in the restored DCS: \(plan.statusMessage)")
+        }
+        if let plan = desired.upgrade, plan != stored.upgrade {
+            let outcome = await dcs.writeUpgrade(plan, over: stored.upgrade, by: lease.dcsRequestDeadline())
+            guard outcome.isWritten else { return outcome }
+            log.warning("corrected the major upgrade in the restored DCS: \(plan.statusMessage)")
+        }
+        guard let identifier = desired.systemIdentifier, identifier != stored.initialize.systemIdentifier else {
+            return .written(nil)
+        }
+        return await dcs.writeInitialize(identifier, by: lease.dcsRequestDeadline())
+    }
+
     /// Changes the result of a lock renewal from `lostTo` to `unknown` if the DCS has lost changes. The lease then
     /// remains valid, and the next cycle reclaims the leader lock. This is needed because a renewal can be the first
     /// request that reaches a restored DCS.

@@ -87,8 +87,9 @@ final class UpgradeCoordinator {
     /// state.
     func resolveInterruptedUpgrade(isolation: isolated any Actor = #isolation) async -> Bool {
         guard jobs.isIdle, let converted = postgres.latest.stagedUpgradedClusterID, cluster.current != nil,
-            let state = try? await dcs.readLatestCluster(by: lease.dcsRequestDeadline())
+            let stored = try? await dcs.readLatestCluster(by: lease.dcsRequestDeadline())
         else { return false }
+        let state = cluster.rollbackDetector.correctingPlans(in: stored)
         do throws(JobFailure) {
             switch MajorUpgrade.actionForLeftoverDatabase(converted, plan: state.upgrade) {
             case .activate:

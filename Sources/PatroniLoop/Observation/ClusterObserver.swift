@@ -69,6 +69,7 @@ final class ClusterObserver {
             state = try await dcs.readLatestCluster(by: deadline)
             if known.hasSeenNewerState(than: state, settings) { rollback.recordRollback(to: state, requestedAt: start) }
         }
+        state = cluster.rollbackDetector.correctingPlans(in: state)
         cluster.trackVersions(in: state, me: me, at: now, settings)
         return state
     }

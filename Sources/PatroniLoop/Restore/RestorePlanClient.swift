@@ -31,7 +31,10 @@ final class RestorePlanClient {
     private var me: MemberName { config.memberName }
 
     func readCluster() async throws(JobFailure) -> Cluster {
-        do throws(DCSError) { return try await dcs.readLatestCluster(by: lease.dcsRequestDeadline()) } catch {
+        do throws(DCSError) {
+            let stored = try await dcs.readLatestCluster(by: lease.dcsRequestDeadline())
+            return cluster.rollbackDetector.correctingPlans(in: stored)
+        } catch {
             throw JobFailure("could not read the restore plan from the DCS: \(error)")
         }
     }
