@@ -19,6 +19,11 @@ extension Cluster {
         return isInReplicationLoop(member.name, replicatingFrom: upstream) ? nil : upstream
     }
 
+    /// Returns the replica from which the member streams if `leader` is the leader, or nil if it streams from `leader`.
+    package func upstreamReplica(of name: MemberName, under leader: MemberName) -> MemberName? {
+        member(name).flatMap(cascadingUpstream).flatMap { $0 != leader && hasMember($0) ? $0 : nil }
+    }
+
     /// The members whose `replicatefrom` tags form a loop.
     package var membersInReplicationLoops: [MemberName] {
         members.filter { isInReplicationLoop($0.name, replicatingFrom: $0.tags.replicateFrom) }.map(\.name)

@@ -202,9 +202,9 @@ extension LiveCluster {
     /// Returns the synchronous standbys that the leader would select from the streaming replicas.
     func synchronousStandbys(of leader: MemberName) -> [MemberName] {
         let streams = cluster.members.compactMap { member -> StandbyStream? in
-            guard let report = reports[member.name], report.isStreaming, let position = report.position else {
-                return nil
-            }
+            guard let report = reports[member.name], report.isStreaming, let position = report.position,
+                cluster.upstreamReplica(of: member.name, under: leader) == nil
+            else { return nil }
             let state = cluster.sync.hasStandby(member.name) ? "sync" : "async"
             return StandbyStream(
                 name: member.name, isStreaming: true, syncState: state, written: position, flushed: position,

@@ -179,21 +179,28 @@ extension WhatIfSimulation {
         if needed == 0 { return }
         let policy = CrossSitePolicy(settings.crossSiteMode, primarySite: members[index].site)
         // A primary that has stopped for a switchover returns as a replica.
-        let available = members.filter {
+        let eligible = members.filter {
             $0.isConnected && $0.name != me && $0.wasRunningInitially && $0.tags.canBeSynchronous
                 && policy.allows($0.site)
         }
+        let available = eligible.filter { dcs.upstreamReplica(of: $0.name, under: me) == nil }
         let confirming = available.count { standby in
             standby.server.running != nil && names.names.contains { $0.matches(standby.name) }
         }
         if confirming >= needed {
             members[index].commitsSucceedFrom = now + timing.reconnectionTime
+            return
+        }
+        // The leader soon stops waiting for disconnected standbys, but in strict mode it must wait for at least one.
+        let delay = (timing == .bestCase ? .zero : settings.loopWait) + timing.reconnectionTime
+        if !settings.isSynchronousModeStrict || !available.isEmpty {
+            members[index].commitsSucceedFrom = now + delay
+        } else if eligible.contains(where: { self[dcs.upstreamReplica(of: $0.name, under: me)]?.isConnected == false })
+        {
+            // A cascading replica moves to the leader when the member key of its failed upstream has expired.
+            members[index].commitsSucceedFrom = max(now, startTime + settings.ttl) + delay
         } else {
-            // The leader soon stops waiting for disconnected standbys, but in strict mode it must wait for at least
-            // one.
-            let delay = timing == .bestCase ? Duration.zero : settings.loopWait
-            members[index].commitsSucceedFrom =
-                settings.isSynchronousModeStrict && available.isEmpty ? nil : now + delay + timing.reconnectionTime
+            members[index].commitsSucceedFrom = nil
         }
     }
 

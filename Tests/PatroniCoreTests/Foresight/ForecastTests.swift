@@ -88,6 +88,22 @@ import Testing
         #expect(last.maximumDowntime == nil)
     }
 
+    @Test func `a cascading replica confirms no commits in strict mode`() throws {
+        var live = LiveCluster.synchronous().settings { $0.isSynchronousModeStrict = true }.tagged("gamma", "nosync")
+        live.cluster.members.append(.replica("delta"))
+        live.cluster.change("delta") { $0.sealedFailoverStatus = SealedFailoverStatus() }
+        live.reports["delta"] = live.reports["gamma"]
+        func downtime(without name: MemberName, upstream: String) -> Duration? {
+            var live = live
+            live.cluster.change("delta") { $0 = $0.tagged("replicatefrom", .string(upstream)) }
+            return live.forecast(.hostFailure(name)).maximumDowntime
+        }
+        #expect(downtime(without: "alpha", upstream: "gamma") == nil)
+        #expect(downtime(without: "beta", upstream: "gamma") == nil)
+        #expect(try #require(downtime(without: "alpha", upstream: "beta")) < live.settings.ttl)
+        #expect(try #require(downtime(without: "alpha", upstream: "alpha")) > live.settings.ttl)
+    }
+
     @Test func `without sealed failover a synchronous standby waits for the lease`() throws {
         let forecast = LiveCluster.synchronous().settings { $0.allowsSealedFailover = false }.forecast(
             .hostFailure("alpha"))
