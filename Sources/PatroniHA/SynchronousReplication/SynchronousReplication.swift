@@ -157,7 +157,9 @@ package struct SynchronousReplication: Sendable, Hashable {
         // A standby that reports this leader as unreachable confirms nothing, even if it is still listed as streaming.
         let unreachable = input.members.filter { $0.sealedFailoverStatus?.unreachableLeader == input.me }.map(
             \.name.lowercasedApplicationName)
-        let picked = Self.selectStandbys(input, stalled: stallDetector.stalled.union(unreachable))
+        let stalled = stallDetector.stalled.union(unreachable)
+        var picked = Self.selectStandbys(input, stalled: stalled)
+        if !countsVotes { picked += Self.departingStandbys(input, replacedBy: picked, stalled: stalled) }
         if !picked.isEmpty { isAwaitingFirstStandby = false }
         lacksRequiredStandby = picked.isEmpty && input.settings.isSynchronousModeStrict
         return lacksRequiredStandby ? nextStepWithoutStandby(input) : nextStep(input, towards: picked)

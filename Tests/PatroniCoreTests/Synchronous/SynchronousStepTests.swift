@@ -106,6 +106,30 @@ extension SynchronousReplication.StepInput {
                 == .setSynchronousStandbyNames(.waitingForAll(of: ["gamma"])))
     }
 
+    @Test func `a standby that sets nosync stays listed until its replacement is listed`() {
+        let members: [Member] = [.primary("alpha"), .replica("beta").tagged("nosync"), .replica("gamma")]
+        let both = SynchronousNames.waitingForAll(of: ["gamma", "beta"])
+        func step(listed: [MemberName], names: String, _ replacement: StandbyStream) -> Step {
+            self.step(
+                .make(listed: listed, names: names, streams: [.of("beta", "sync"), replacement], members: members))
+        }
+        let names = both.settingValue ?? ""
+        #expect(step(listed: ["beta"], names: "beta", .of("gamma")) == .setSynchronousStandbyNames(both))
+        #expect(step(listed: ["beta"], names: names, .of("gamma", "sync", at: 99)) == .waitForStandbys)
+        #expect(
+            step(listed: ["beta"], names: names, .of("gamma", "sync")) == publish(["beta", "gamma"], .standbyCaughtUp))
+        #expect(
+            step(listed: ["beta", "gamma"], names: names, .of("gamma", "sync")) == publish(["gamma"], .removingStandby))
+    }
+
+    @Test func `a standby that sets nosync leaves at once if it is disconnected or has no replacement`() {
+        let members: [Member] = [.primary("alpha"), .replica("beta").tagged("nosync"), .replica("gamma")]
+        for stream in [StandbyStream.of("gamma"), .of("beta", "sync")] {
+            let view = View.make(listed: ["beta"], names: "beta", streams: [stream], members: members)
+            #expect(step(view) == publish([], .removingStandby))
+        }
+    }
+
     @Test func `a write without an answer is outrun before PostgreSQL waits for fewer`() {
         var machine = SynchronousReplication()
         machine.recordSyncKeyWrite(.unknown(DCSError(.unreachable, "")))
