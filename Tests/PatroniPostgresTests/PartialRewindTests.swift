@@ -80,7 +80,7 @@ import Testing
     @Test func `an unreadable marker prevents a start and a rewind`() async throws {
         try await withDivergedPair { old, new in
             let path = old.server.files.dataDirectory.appendingSuffix(".rewinding")
-            try AtomicFile.write(path, "text", mode: 0)
+            try FileTree.create(path)
             let failure = try await #require(throws: JobFailure.self) { try await marker(of: old).allowStart() }
             #expect(failure.explanation.contains(path.string))
             let outcome = await old.rewind.run(from: ServerAddress(new.endpoint), by: soon())
