@@ -12,9 +12,14 @@ import Testing
     static let behind = healthy.setting("xlog", ["replayed_location": 999], on: "pg3")
     static let notStreaming = behind.setting("replication_state", "in archive recovery", on: "pg3")
 
+    static let restore = SystemIdentifier("7000000000000000001").map {
+        ClusterRestore(RestoreRequest(to: .latest), of: $0, at: WallTime(microseconds: 0), after: nil)
+    }
+
     static let readiness: [(RestartCluster, RestartObstacle?)] = [
         (healthy, nil),
         (RestartCluster(["pause": true]), .maintenanceMode),
+        (healthy.with { $0.cluster.restore = restore }, .restoreInProgress),
         (healthy.with { $0.cluster.leader = nil }, .noLeader),
         (healthy.with { $0.cluster.failover = FailoverRequest(leader: "pg1", candidate: nil) }, .leaderChanging),
         (healthy.setting("role", "replica", on: "pg1"), .leaderChanging),

@@ -18,6 +18,7 @@ struct BackupObservations: Sendable {
     func report(of member: MemberName, job: BackupJob?, at now: WallTime) -> BackupReport {
         var report = BackupReport()
         report.archiving = primary?.archiving
+        report.isBackupRunning = job?.state == .running
         if let obstacle = primary?.archivingObstacle {
             report.problems.append("WAL is not being archived on \(member): \(obstacle.sentences)")
         } else if let primary, primary.isArchiverStuck {

@@ -105,6 +105,7 @@ package struct IncrementalClusterParser: Sendable {
         cluster.planVersions =
             restore == nil && upgrade == nil
             ? nil : OperationPlans.Versions(restore: restore?.version, upgrade: upgrade?.version)
+        warnings[ClusterKey.restore] = cluster.unreadablePlanMessage.map { $0 + ", which prevents automatic failover" }
     }
 
     /// Reads `status`, or falls back to `optime/leader`, which is the only key that Patroni before 2.1.0 uses.

@@ -46,6 +46,19 @@ package struct OperationPlans: Sendable, Hashable {
     }
 }
 
+extension Cluster {
+    /// The name of the key `restore` or `upgrade` if it exists but does not contain a valid plan.
+    package var unreadablePlanKey: String? {
+        if planVersions?.restore != nil, restore == nil { return ClusterKey.restore }
+        return planVersions?.upgrade != nil && upgrade == nil ? ClusterKey.upgrade : nil
+    }
+
+    /// Why no cluster operation is allowed to start, if a plan is unreadable.
+    package var unreadablePlanMessage: String? {
+        unreadablePlanKey.map { "the DCS key \"\($0)\" does not contain a valid plan" }
+    }
+}
+
 extension ClusterRestore {
     /// Orders plans by their last commit, and then by the progress after that commit.
     fileprivate var commitProgress: (timeline: UInt32, stage: Int) {

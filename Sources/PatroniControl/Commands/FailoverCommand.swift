@@ -4,6 +4,7 @@ import ArgumentParser
 import Logging
 import PatroniClusterModel
 import PatroniConfiguration
+import PatroniHA
 import PatroniHTTP
 import PatroniPorts
 import PatroniSupport
@@ -90,6 +91,7 @@ private struct LeaderChange {
         {
             session.terminal.printError(warning)
         }
+        if kind == .switchover { await change.warnAboutCandidates(view, session) }
         try await confirmFailoverToAsyncReplica(change.candidate, view, session)
         let schedule = try await resolveSchedule(view, session)
         try await confirm(schedule, view, session)
@@ -144,6 +146,20 @@ private struct LeaderChange {
         }
         let place = site.map { "site \($0) of " } ?? ""
         throw .failed("Member \(named) does not exist in \(place)cluster \(scope) or is tagged as nofailover")
+    }
+
+    /// Without a named candidate, the warnings cover every member that the leader could choose.
+    private func warnAboutCandidates(_ view: ClusterView, _ session: ControlSession) async {
+        guard let leader = view.cluster.leaderMember else { return }
+        let eligibility = PromotionEligibility(view.cluster, view.settings)
+        let named = candidate.flatMap { $0.isEmpty ? nil : MemberName($0) }
+        let candidates = view.cluster.members.filter {
+            $0.name != leader.name && (site == nil || $0.site?.text == site)
+                && eligibility.promotionObstacle(for: $0.name, tags: $0.tags, requestedCandidate: named) == nil
+        }
+        for warning in await CandidateWarnings.fetch(for: candidates, leader: leader, session) {
+            session.terminal.printError(warning)
+        }
     }
 
     private func confirmFailoverToAsyncReplica(

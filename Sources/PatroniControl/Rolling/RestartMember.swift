@@ -31,10 +31,8 @@ struct RestartMember: Sendable, Hashable {
     var lastFailure: JSON?
     /// Nil unless the node runs the managed etcd.
     var etcdReport: EtcdReport?
-    /// Nil if the member has no virtual IP.
-    var virtualIP: VirtualIPReport?
-    /// The logical failover slots that are usable if the member is or becomes the primary.
-    var failoverSlots: Set<String>
+    var capabilities: HandoverCapabilities
+    var isTakingBackup: Bool
     var hasPendingRestart: Bool
     /// The names of the parameters that are pending a restart.
     var pendingParameters: Set<String>
@@ -64,8 +62,8 @@ struct RestartMember: Sendable, Hashable {
         }
         lastFailure = why?["last_failure"]
         etcdReport = EtcdReport(why?["etcd"])
-        virtualIP = VirtualIPReport(why?["virtual_ip"])
-        failoverSlots = Set(why?["failover_slots"]?.array?.compactMap(\.string) ?? [])
+        capabilities = HandoverCapabilities(why: why)
+        isTakingBackup = why?["backup"]?["running"]?.bool ?? false
         hasPendingRestart = page["pending_restart"]?.bool ?? false
         let changes = page["pending_restart_reason"]?.object?.pairs ?? []
         pendingParameters = Set(changes.map(\.key))

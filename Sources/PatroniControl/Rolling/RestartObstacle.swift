@@ -7,6 +7,8 @@ import PatroniSupport
 enum RestartObstacle: Error, Sendable, Hashable {
     case maintenanceMode
     case upgradeInProgress
+    case restoreInProgress
+    case unreadablePlan(String)
     case scheduledSwitchover
     case scheduledRestart(MemberName)
     case requestRejected(MemberName, status: Int)
@@ -28,7 +30,9 @@ enum RestartObstacle: Error, Sendable, Hashable {
     /// How long to wait for the obstacle to disappear. Nil means the whole timeout, because work is in progress.
     var waitLimit: Duration? {
         switch self {
-        case .maintenanceMode, .upgradeInProgress, .scheduledSwitchover, .scheduledRestart, .requestRejected: .zero
+        case .maintenanceMode, .upgradeInProgress, .restoreInProgress, .unreadablePlan, .scheduledSwitchover,
+            .scheduledRestart, .requestRejected:
+            .zero
         // The lock of a killed rolling restart expires within this time.
         case .otherRollingRestart: .seconds(12)
         case .notRunning(_, .starting), .notRunning(_, .stopping), .notRunning(_, .restarting): nil
@@ -43,6 +47,8 @@ enum RestartObstacle: Error, Sendable, Hashable {
         switch self {
         case .maintenanceMode: "the cluster is in maintenance mode"
         case .upgradeInProgress: "a major upgrade is in progress"
+        case .restoreInProgress: "a restore is in progress"
+        case .unreadablePlan(let message): message
         case .scheduledSwitchover: "a switchover is scheduled"
         case .scheduledRestart(let name): "a restart is scheduled on member \"\(name)\""
         case .requestRejected(let name, let status): "the REST API of member \"\(name)\" returned status \(status)"
@@ -66,6 +72,8 @@ enum RestartObstacle: Error, Sendable, Hashable {
         switch self {
         case .maintenanceMode: "Run \"patronictl resume\" first."
         case .upgradeInProgress: "Run \"patronictl upgrade --continue\" to wait for the upgrade."
+        case .restoreInProgress: "Run \"patronictl restore --continue\" to wait for the restore."
+        case .unreadablePlan: "See \"Unreadable plans\" in clones-and-restores.md."
         case .scheduledSwitchover, .scheduledRestart:
             "Wait for the scheduled event, or cancel it with \"patronictl flush\"."
         case .requestRejected: "Check the REST API credentials in the \"ctl\" section of the configuration."

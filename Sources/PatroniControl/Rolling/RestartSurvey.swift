@@ -16,6 +16,8 @@ struct RestartSurvey: Sendable {
     init(_ cluster: Cluster, statuses: [MemberName: RestartMember]) throws(RestartObstacle) {
         if cluster.settings.isPaused { throw .maintenanceMode }
         if cluster.upgrade?.isInProgress == true { throw .upgradeInProgress }
+        if cluster.currentRestore?.isInProgress == true { throw .restoreInProgress }
+        if let message = cluster.unreadablePlanMessage { throw .unreadablePlan(message) }
         if let request = cluster.failover { throw request.scheduledAt == nil ? .leaderChanging : .scheduledSwitchover }
         var members: [RestartMember] = []
         for name in cluster.members.map(\.name) {
@@ -87,18 +89,14 @@ struct RestartSurvey: Sendable {
         return isRequired && possibleSynchronousStandbys.allSatisfy { $0.name == replica }
     }
 
-    private func canHoldVirtualIP(_ replica: RestartMember) -> Bool {
-        guard let addresses = leader.virtualIP?.configured else { return true }
-        return replica.virtualIP?.canHold(addresses) == true
-    }
-
     /// The replicas that could become the leader in a switchover, if they had no pending restart and were synchronous.
     var possibleCandidates: [RestartMember] {
         directReplicas.filter { replica in
             replica.tags.isEligibleForPromotion && !replica.hasWatchdogFailed
                 && (canConfirm(replica, for: leader) || !settings.isSynchronous)
                 && !PromotionEligibility(cluster, settings).isMissingFromFailsafeKey(replica.name)
-                && !lacksStandbyAfterSwitchover(to: replica) && canHoldVirtualIP(replica)
+                && !lacksStandbyAfterSwitchover(to: replica)
+                && replica.capabilities.canServeVirtualIP(of: leader.capabilities)
         }
     }
 
@@ -107,7 +105,7 @@ struct RestartSurvey: Sendable {
         func rank(_ replica: RestartMember) -> (Int, Int) {
             (replica.site == leader.site ? 1 : 0, replica.tags.failoverPriority)
         }
-        return currentCandidates.filter { $0.failoverSlots.isSuperset(of: leader.failoverSlots) }.max {
+        return currentCandidates.filter { $0.capabilities.missingFailoverSlots(of: leader.capabilities).isEmpty }.max {
             rank($0) < rank($1)
         }
     }
@@ -121,7 +119,7 @@ struct RestartSurvey: Sendable {
     /// Throws if only a missing failover slot prevents the switchover.
     func requireFailoverSlots() throws(RestartObstacle) {
         guard candidate == nil, let replica = currentCandidates.first else { return }
-        throw .failoverSlotsMissing(replica.name, leader.failoverSlots.subtracting(replica.failoverSlots))
+        throw .failoverSlotsMissing(replica.name, replica.capabilities.missingFailoverSlots(of: leader.capabilities))
     }
 
     /// The slots that the leader retains for members whose keys have disappeared from the DCS. The slots of nodes that

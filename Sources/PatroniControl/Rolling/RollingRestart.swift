@@ -55,6 +55,7 @@ struct RollingRestart {
             terminal.printLine("  \(index + 1). \(step.text)")
             if case .restartReplica = step { continue }
             if !survey.settings.isStandbyCluster { terminal.printLine("     This step interrupts writes.") }
+            if survey.leader.isTakingBackup { terminal.printLine("     This step cancels the running backup.") }
             if case .switchOver = step { terminal.printLine("     Unlogged tables are empty after a switchover.") }
         }
     }

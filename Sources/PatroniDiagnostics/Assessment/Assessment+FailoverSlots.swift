@@ -6,7 +6,7 @@ import PatroniSupport
 extension Assessment {
     package var failoverSlotWarnings: [String] {
         func slots(on name: MemberName) -> Set<String>? {
-            facts.responses[name]?.whyResponse.map { Set($0["failover_slots"]?.array?.compactMap(\.string) ?? []) }
+            facts.responses[name]?.whyResponse.map { HandoverCapabilities(why: $0).failoverSlots }
         }
         guard let required = facts.cluster.leaderName.flatMap(slots) else { return [] }
         return facts.cluster.members.filter(\.isEligibleForPromotion).flatMap { member in

@@ -25,6 +25,7 @@ package struct BackupReport: Sendable, Hashable {
     /// Nil until the repository has been read.
     package var backups: Backups?
     package var archiving: Archiving?
+    package var isBackupRunning = false
     package var summary: String?
     /// One message per problem, including its remedy.
     package var problems: [String] = []
@@ -34,7 +35,7 @@ package struct BackupReport: Sendable, Hashable {
     package var json: JSON {
         [
             "latest": JSON(backups?.latest?.iso8601()), "summary": JSON(summary),
-            "problems": .array(problems.map(JSON.string)),
+            "problems": .array(problems.map(JSON.string)), "running": .bool(isBackupRunning),
         ]
     }
 }

@@ -1,0 +1,58 @@
+// `patronictl switchover` warns if the candidate would lose a failover slot or the virtual IP.
+
+import Logging
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHTTP
+import PatroniPlatform
+import PatroniSupport
+import Synchronization
+import TestSupport
+import Testing
+
+@testable import PatroniControl
+
+@Suite(.fewAtATime) struct CandidateWarningTests {
+    /// The REST API of all members. Only the first response to `GET /why`, which is the leader's, lists a slot.
+    private final class API: RequestHandler {
+        private let hasListedSlot = Mutex(false)
+
+        func immediateResponse(to request: ServerRequest) -> ServerResponse? { nil }
+
+        func respond(_ request: ServerRequest) async -> ServerResponse {
+            let isFirst = !hasListedSlot.withLock { exchange(&$0, with: true) }
+            return .text(200, isFirst ? #"{"failover_slots": ["cdc"]}"# : "{}")
+        }
+    }
+
+    private func warnings(leader: JSON, candidate: JSON?) -> [String] {
+        CandidateWarnings.warnings(
+            for: "pg2", HandoverCapabilities(why: candidate), leader: HandoverCapabilities(why: leader))
+    }
+
+    @Test func `only the missing slots are named`() throws {
+        let leader: JSON = ["failover_slots": ["cdc", "audit"]]
+        #expect(warnings(leader: leader, candidate: leader) == [])
+        let warning = try #require(warnings(leader: leader, candidate: ["failover_slots": ["audit"]]).first)
+        #expect(warning.contains("cdc") && !warning.contains("audit"))
+    }
+
+    @Test func `a candidate without the virtual IP service gets a warning`() {
+        let report = VirtualIPReport(configured: ["10.0.0.100"], assigned: [], service: nil).json
+        #expect(warnings(leader: ["virtual_ip": report], candidate: ["virtual_ip": report]).count == 1)
+        #expect(warnings(leader: ["virtual_ip": report], candidate: nil).count == 1)
+        #expect(warnings(leader: [:], candidate: nil) == [])
+    }
+
+    @Test func `a forced switchover warns on standard error and continues`() async throws {
+        let port = TestPorts.next()
+        let cluster = try await ClusterOnPaper(apiPort: port)
+        let server = HTTPServer(handler: API(), log: Logger(label: "test"))
+        try await server.apply(ServerOptions(listen: Endpoint(host: "127.0.0.1", port: port)))
+        let run = await cluster.run(["switchover", "--candidate", "beta", "--force"], typing: [])
+        await server.stop(by: SystemClock().now + .seconds(2))
+        await cluster.remove()
+        #expect(run.complaints.contains("cdc") && !run.output.contains("cdc"), "\(run.output)\(run.complaints)")
+        #expect(run.output.contains("{}"), "the response to the switchover request is printed")
+    }
+}
