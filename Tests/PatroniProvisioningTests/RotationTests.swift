@@ -1,5 +1,6 @@
 // The order of a rotation's steps, the choice of its nodes, and the replacement of passwords in configuration files.
 
+import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
@@ -115,6 +116,19 @@ struct RotationDecisionTests {
             ])
         (record.inProgress, record.participants) = ("ca", ["pg1"])
         #expect(try RotationPlan(.ca, nodes: nodes, skipping: [], record: record).skipped == ["pg2", "w"])
+    }
+}
+
+struct RotationPreconditionTests {
+    @Test func `a rotation does not start during a restore`() throws {
+        var cluster = Cluster()
+        (cluster.leader, cluster.members) = (Leader(name: "pg1"), [Member(name: "pg1")])
+        let identifier = try #require(SystemIdentifier("7000000000000000001"))
+        cluster.restore = ClusterRestore(
+            RestoreRequest(to: .latest), of: identifier, at: WallTime(microseconds: 0), after: nil)
+        #expect(throws: NodeError.self) { try RotationPlan.requireStableCluster(cluster) }
+        cluster.restore?.step = .cancelled
+        try RotationPlan.requireStableCluster(cluster)
     }
 }
 

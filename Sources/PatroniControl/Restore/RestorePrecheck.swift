@@ -56,7 +56,7 @@ struct RestorePrecheck {
             (view.isCitus, "Citus clusters are not supported, because their groups cannot be restored consistently"),
             (dcsType == "kubernetes", "restores are not supported with the Kubernetes DCS"),
         ]
-        return conditions.filter(\.0).map(\.1)
+        return conditions.filter(\.0).map(\.1) + [view.cluster.unreadablePlanMessage].compactMap(\.self)
     }
 
     private func notices(_ view: ClusterView) -> [String] {

@@ -67,6 +67,10 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
     private enum LowerPriorityCodingKeys: String, CodingKey { case than, theirs, ours }
     private enum RaceBackoffCodingKeys: String, CodingKey { case left }
 
+    static func unreadablePlan(in key: String) -> PromotionObstacle {
+        .other("is not promoted because the DCS key \"\(key)\" does not contain a valid plan")
+    }
+
     package var description: String {
         switch self {
         case .unreachable: "is not responding"
@@ -176,6 +180,7 @@ extension Reason {
         case .mayHaveFailsafePromise(let others): .boundByFailsafePromise(others)
         case .boundByFailsafePromise(let leader): .boundByFailsafePromise([leader])
         case .yieldingToCandidate(let peer): .otherCandidateRequested(peer)
+        case .planUnreadable(let key): .unreadablePlan(in: key)
         case .notSynchronous: .notSynchronous
         case .unconfirmedClone: .other("might lack acknowledged commits, because its data directory has been replaced")
         case .tooFewVotes(let votes, let quorum): .tooFewVotes(votes, needed: quorum)

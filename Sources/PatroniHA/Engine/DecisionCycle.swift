@@ -25,6 +25,7 @@ package enum Rules {
         MissingDCSKeyRules.table,
         SwitchingOver.table,
         IsolatedLeaderRules.table,
+        UnreadablePlanRules.table,
         SealedFailover.table,
         StartingServerRules.table,
         StoppedServerRules.table,

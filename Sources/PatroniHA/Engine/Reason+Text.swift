@@ -48,6 +48,12 @@ extension Reason {
         case .reinitializingDiverged: "reinitializing due to diverged timelines"
         case .reinitializingMissingWAL(let why):
             "reinitializing because required WAL has been removed from the upstream server: \(why)"
+        case .formerLeaderRunsWithoutAgent(let leader):
+            """
+            not promoting because PostgreSQL is still running on \(leader), whose agent stopped responding in \
+            maintenance mode (start that agent, or stop that server)
+            """
+        case .planUnreadable(let key): "not promoting because the DCS key \"\(key)\" does not contain a valid plan"
         default:
             leaderRaceLogLine(for: me) ?? sealedFailoverLogLine() ?? demotionLogLine(for: me) ?? startOrStopLogLine(
                 for: me) ?? bootstrapLogLine(for: me) ?? nameConflictOrDCSRestoreLogLine(for: me)
@@ -88,11 +94,6 @@ extension Reason {
             "\(notHealthiest): replication lag of \(lag) exceeds maximum_lag_on_failover"
         case .primaryStillAlive(let peer):
             "\(notHealthiest): Primary (\(peer)) is still alive"
-        case .formerLeaderRunsWithoutAgent(let leader):
-            """
-            not promoting because PostgreSQL is still running on \(leader), whose agent stopped responding in \
-            maintenance mode (start that agent, or stop that server)
-            """
         case .peerIsAhead(let peer):
             "\(notHealthiest): Wal position of \(peer) is ahead of my wal position"
         case .peerIsInPreferredSite(let peer, let site):

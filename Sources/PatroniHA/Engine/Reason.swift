@@ -48,6 +48,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case tooFarBehind(ByteCount)
     case primaryStillAlive(MemberName)
     case formerLeaderRunsWithoutAgent(MemberName)
+    case planUnreadable(String)
     case peerIsAhead(MemberName)
     case peerHasPriority(MemberName, theirs: Int, ours: Int)
     case peerIsInPreferredSite(MemberName, Site)
@@ -220,7 +221,7 @@ package enum Reason: Sendable, Hashable, Codable {
             releasedLockWatchdogUnusable = "releasedWithoutWatchdog", olderTimeline, tooFarBehind
         case primaryStillAlive, peerIsAhead, peerHasPriority, peerIsInPreferredSite, notPromotingInMaintenanceMode =
             "notHealthiestWhilePaused", backingOffAfterFailedPromotion =
-            "backingOff", healthiestInLeaderRace = "healthiest", lostRace, formerLeaderRunsWithoutAgent
+            "backingOff", healthiestInLeaderRace = "healthiest", lostRace, formerLeaderRunsWithoutAgent, planUnreadable
         case lockAcquisitionOutcomeUnknown = "raceUndecided", yieldingToCandidate = "yieldingTo", notSynchronous,
             raceBackoff, notInFailsafeMap, mayHaveFailsafePromise =
             "mayHavePromised", boundByFailsafePromise = "promisedToWait"

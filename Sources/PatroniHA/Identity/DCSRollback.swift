@@ -133,7 +133,8 @@ package struct DCSRollbackDetector: Sendable, Hashable {
         lastSeen.historyTimeline = cluster.timeline
         lastSeen.configurationVersion = cluster.configuration?.version
         lastSeen.systemIdentifier = cluster.systemIdentifier
-        lastSeen.plans = OperationPlans(cluster)
+        // The last readable plans are kept, so that the leader writes them again if an unreadable key is deleted.
+        if cluster.unreadablePlanKey == nil { lastSeen.plans = OperationPlans(cluster) }
         // Discard the rollback if the system identifier has changed. A new cluster with the same name, for example
         // after `patronictl remove`, is unrelated to the former cluster.
         if let identifier = lastSeen.systemIdentifier, identifier != rollback?.systemIdentifier ?? identifier {

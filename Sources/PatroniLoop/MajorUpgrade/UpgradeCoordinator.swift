@@ -109,6 +109,7 @@ final class UpgradeCoordinator {
     /// settings that the rehearsal did not test.
     private func findUpgradeObstacle() async -> String? {
         if let obstacle = cluster.current?.outdatedAgentsMessage { return obstacle }
+        if let obstacle = cluster.current?.unreadablePlanMessage { return obstacle }
         if cluster.current?.currentRestore?.isInProgress == true { return "a restore is in progress" }
         do throws(ConfigurationError) {
             guard try await config.hasUnloadedPostgresChanges() else { return nil }

@@ -79,6 +79,10 @@ struct RotationPlan: Sendable {
         if cluster.upgrade?.isInProgress == true {
             throw NodeError("a major upgrade is in progress\nHINT: Finish or cancel the upgrade first.")
         }
+        if cluster.currentRestore?.isInProgress == true {
+            throw NodeError("a restore is in progress\nHINT: Finish or cancel the restore first.")
+        }
+        if let problem = cluster.unreadablePlanMessage { throw NodeError(problem) }
         if cluster.members.contains(where: \.isPaused) {
             throw NodeError("the cluster is in maintenance mode\nHINT: Run \"patronictl resume\" first.")
         }

@@ -98,6 +98,51 @@ import Testing
         #expect(detector.rollback != nil)
     }
 
+    private static let unreadable = Observation.standby.cluster {
+        $0.planVersions = OperationPlans.Versions(upgrade: KeyVersion(5))
+    }
+
+    static let rows: [Row] = [
+        Row(
+            "an unreadable plan prevents an election", unreadable.unlocked, fires: "unreadable-plan/wait",
+            then: .settles(.planUnreadable("upgrade"))),
+        Row(
+            "an unreadable plan prevents a sealed failover",
+            unreadable.with { $0.sealedFailover.unreachableLeader = "alpha" }, fires: "unreadable-plan/wait",
+            then: .settles(.planUnreadable("upgrade"))),
+        Row(
+            "a manual failover overrides an unreadable plan", unreadable.unlocked.asked(.failover(to: "beta")),
+            fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderLock, .clearFailoverRequest],
+            then: .begins(.promote)),
+    ]
+
+    @Test(arguments: rows) func `decides as the table states`(_ row: Row) { row.check() }
+
+    @Test func `an unreadable plan does not disturb replication`() {
+        #expect(Transcript.of(Self.unreadable).path == Transcript.of(.standby).path)
+    }
+
+    @Test(arguments: [ClusterKey.restore, ClusterKey.upgrade])
+    func `an unreadable plan is reported and prevents a switchover`(key: String) {
+        let cluster = Cluster(keys: [key: StoredKey(value: #"{"step": "new"}"#, version: KeyVersion(5))])
+        #expect(cluster.unreadablePlanKey == key && cluster.warnings.count == 1)
+        let obstacle = PromotionEligibility(cluster, ClusterSettings()).promotionObstacle(for: .standby("beta"))
+        #expect(obstacle == .unreadablePlan(in: key))
+    }
+
+    @Test func `the last readable plan returns if an unreadable key is deleted`() {
+        let plan = Self.restore(.done, commits: [3])
+        var (detector, damaged) = (DCSRollbackDetector(), cluster(plan, version: 21))
+        damaged.restore = nil
+        for state in [cluster(plan, version: 20), damaged] {
+            detector.observe(state, me: "beta", at: .start, ClusterSettings())
+        }
+        let deleted = cluster(version: 22)
+        #expect(detector.hasSeenNewerState(than: deleted, ClusterSettings()))
+        detector.recordRollback(to: deleted, at: .start, ttl: .seconds(30), reclaimDeadline: nil)
+        #expect(detector.correctingPlans(in: deleted).restore == plan)
+    }
+
     @Test func `a plan that is written after the DCS restore is not cancelled`() throws {
         let restored = cluster(Self.restore(.prepare), version: 10)
         let detector = try detector(from: cluster(Self.restore(.cancelled), version: 20), to: restored)
