@@ -104,19 +104,16 @@ extension SynchronousReplication {
         return (voters + all.filter { !isAlwaysVoter($0) }.prefix(max(0, desired - voters.count))).map(\.name)
     }
 
-    /// Returns the working standbys that have set `nosync`, but stay in `/sync` until one of `replacements` is listed.
-    /// Without them, no member could be promoted while the replacement catches up.
+    /// Returns the working standbys that are no longer selected, but stay in `/sync` until one of `replacements` is
+    /// listed. Without them, no member could be promoted while the replacement catches up.
     static func departingStandbys(_ input: StepInput, replacedBy replacements: [MemberName], stalled: Set<String>)
         -> [MemberName]
     {
         guard !replacements.isEmpty, !replacements.contains(where: input.sync.hasStandby) else { return [] }
-        return input.members.filter { member in
-            input.sync.commitsWait(for: member.name, onLeader: input.me) && member.isRunning
-                && !member.tags.canBeSynchronous && !stalled.contains(member.name.lowercasedApplicationName)
-                && input.status.streams.contains {
-                    $0.name.matches(member.name) && $0.isStreaming && $0.syncState == "sync"
-                }
-        }.map(\.name)
+        return input.members.map(\.name).filter { name in
+            input.sync.commitsWait(for: name, onLeader: input.me) && !stalled.contains(name.lowercasedApplicationName)
+                && input.status.streams.contains { $0.name.matches(name) && $0.isStreaming && $0.syncState == "sync" }
+        }
     }
 
     /// Returns the running, previously synchronous members that are expected to reconnect to a newly started primary

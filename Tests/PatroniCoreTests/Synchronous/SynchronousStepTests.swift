@@ -106,8 +106,10 @@ extension SynchronousReplication.StepInput {
                 == .setSynchronousStandbyNames(.waitingForAll(of: ["gamma"])))
     }
 
-    @Test func `a standby that sets nosync stays listed until its replacement is listed`() {
-        let members: [Member] = [.primary("alpha"), .replica("beta").tagged("nosync"), .replica("gamma")]
+    @Test(arguments: [MemberState.running, .restarting])
+    func `a standby that sets nosync stays listed until its replacement is listed`(state: MemberState) {
+        var members: [Member] = [.primary("alpha"), .replica("beta").tagged("nosync"), .replica("gamma")]
+        members[1].state = state
         let both = SynchronousNames.waitingForAll(of: ["gamma", "beta"])
         func step(listed: [MemberName], names: String, _ replacement: StandbyStream) -> Step {
             self.step(
