@@ -36,8 +36,8 @@ import Testing
             ReplicaCreation(server, PostgresBinaries(binDirectory: ""), logger: Logger(label: "test"))
                 .baseBackupArguments("host=h")
         }
-        #expect(
-            arguments() == ["--pgdata=/data/postgresql0", "-X", "stream", "--dbname=host=h", "--checkpoint=fast"])
+        let source = "--dbname=host=h keepalives_count=6 keepalives_idle=30 keepalives_interval=10"
+        #expect(arguments() == ["--pgdata=/data/postgresql0", "-X", "stream", source, "--checkpoint=fast"])
         server.settings.replicaMethodSections["basebackup"] = [
             ["checkpoint": "spread"], "verbose", ["max-rate": "'100M'"], ["host": "elsewhere"], ["compress": "gzip"],
         ]

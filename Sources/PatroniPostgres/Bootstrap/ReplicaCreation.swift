@@ -152,7 +152,8 @@ package struct ReplicaCreation: Sendable {
         let configured = server.settings.replicaMethodSections["basebackup"].flatMap(CommandLineToolOption.read) ?? []
         let options = ToolOptions(configured, forbidden: ToolOptions.forbiddenForBaseBackup(version: server.version))
         for name in options.rejectedNames { logger.error("\(name) option for basebackup is not allowed") }
-        var arguments = ["--pgdata=\(server.files.dataDirectory)", "-X", "stream", "--dbname=\(connection)"]
+        let source = "\(connection) \(ConnectionString.keepalivesForCopies.text)"
+        var arguments = ["--pgdata=\(server.files.dataDirectory)", "-X", "stream", "--dbname=\(source)"]
         for argument in options.arguments {
             if argument.hasPrefix("--compress"), !argument.hasPrefix("--compress=server") {
                 logger.error(

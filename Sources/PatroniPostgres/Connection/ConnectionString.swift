@@ -16,6 +16,12 @@ package struct ConnectionString: Sendable, Hashable, CustomStringConvertible, Ex
         set { parameters[name] = newValue }
     }
 
+    /// Ends a copy 90 s after the source's host has failed, instead of after the kernel's default of two hours. The
+    /// source's kernel responds to keepalives, so a slow server is not affected.
+    static let keepalivesForCopies: ConnectionString = [
+        "keepalives_idle": "30", "keepalives_interval": "10", "keepalives_count": "6",
+    ]
+
     /// The order in which Patroni writes keywords. Other keywords follow in alphabetical order.
     private static let keywordOrder = [
         "dbname", "user", "passfile", "password", "host", "port", "sslmode", "sslcompression", "sslcert", "sslkey",

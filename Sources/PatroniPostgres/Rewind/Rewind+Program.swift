@@ -24,7 +24,8 @@ extension Rewind {
         // Allow a long timeout for reading `restore_command`, which can be slow on a busy host. Without that setting,
         // pg_rewind might fail permanently.
         let restore = await prepareRestoreCommand(by: time.now + .seconds(60))
-        let arguments = pgRewindArguments(source: text, restoreCommand: restore)
+        let arguments = pgRewindArguments(
+            source: "\(text) \(ConnectionString.keepalivesForCopies.text)", restoreCommand: restore)
         let marker = PartialRewindMarker(dataDirectory: server.files.dataDirectory)
         var fetched: Set<String> = []
         while true {
