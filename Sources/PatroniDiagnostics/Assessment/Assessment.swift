@@ -137,7 +137,8 @@ package struct Assessment: Sendable {
         let isStalled = applyDelay(of: row.name) != nil && row.state != "streaming" && !isWithinMaximumLag(row)
         let isFit = member.problem == nil && !isStalled || isHarmless && member.problem?.isSevere == false
         let isOutdated = row.timeline.map { own in leader?.timeline.map { own < $0 } ?? false } ?? false
-        member.isFailoverCandidate = isFit && !isOutdated && !member.isUnreachable && mayLead && isSafe
+        member.isFailoverCandidate =
+            isFit && !isOutdated && !member.isUnreachable && mayLead && isSafe && facts.cluster.unreadablePlanKey == nil
         return member
     }
 

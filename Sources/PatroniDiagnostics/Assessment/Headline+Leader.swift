@@ -81,7 +81,10 @@ extension Assessment {
     static let failedPromotionAdvice = "The last promotion failed. Fix the error below. The agents retry automatically."
 
     private func failoverAdvice(for leader: Member) -> String {
-        if settings.isPaused { return maintenanceModeAdvice }
+        if settings.isPaused {
+            let warning = " If PostgreSQL is still running on \(leader.name), a failover causes split-brain."
+            return maintenanceModeAdvice + (leader.isUnreachable ? warning : "")
+        }
         if failoverCandidates.isEmpty { return "No replica can be promoted. Bring \(leader.name) back online." }
         return "Wait for automatic failover. \(candidateNames) will be promoted when the leader lock expires"
     }
@@ -225,6 +228,14 @@ extension Assessment {
     }
 
     static let warningRules = [
+        HeadlineRule("plan-is-unreadable") { assessment in
+            assessment.facts.cluster.unreadablePlanMessage.map { problem in
+                Headline(
+                    .warning, assessment.healthySummary,
+                    "No replica can be promoted, because \(problem). See \"Unreadable plans\" in clones-and-restores.md."
+                )
+            }
+        },
         HeadlineRule("store-is-not-seen") { assessment in
             guard let leader = assessment.leader else { return nil }
             if assessment.hasLostDCS(leader) {

@@ -256,7 +256,11 @@ extension Assessment {
                 "Restore the connection between \(primary) and the DCS, or stop its PostgreSQL. "
                     + "Do not fail over until then, because that would cause split-brain.")
         }
-        if settings.isPaused, areAllReplicasStreaming {
+        let codes = promotionObstacles.map(\.word)
+        let isPrimaryUnmanaged =
+            codes.contains(PromotionObstacle.otherMemberStillPrimary("").code)
+            && !codes.contains(PromotionObstacle.primaryWithoutLock.code)
+        if settings.isPaused || isPrimaryUnmanaged, areAllReplicasStreaming {
             return Headline(
                 .bad, "Write status unknown. The cluster has no leader, but the replicas are still streaming.",
                 """
