@@ -39,6 +39,18 @@ import Testing
         #expect(!pace.isThrottled)
     }
 
+    @Test func `another member that keeps failing to start is not a busy loop`() {
+        let limiter = CycleRateLimiter(at: start)
+        for cycle in 0..<200 {
+            limiter.recordWakeUp(.dcsChanged)
+            let warning = limiter.recordCycle(
+                startedAt: start + .milliseconds(500 * cycle), hasChanges: false,
+                peerStates: [.running, cycle % 4 == 0 ? .starting : .startFailed])
+            #expect(warning == nil)
+        }
+        #expect(!limiter.isThrottled)
+    }
+
     private func standby(_ state: String?) -> ServerStatus {
         .running(
             RunningServer(

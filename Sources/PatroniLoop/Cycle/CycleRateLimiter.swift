@@ -1,5 +1,6 @@
 // Detects a busy loop, in which every HA cycle causes an event that starts the next cycle.
 
+import PatroniClusterModel
 import PatroniSupport
 
 /// Counts consecutive event-triggered HA cycles that changed nothing, and throttles the loop if there are too many.
@@ -22,6 +23,7 @@ final class CycleRateLimiter {
     }
 
     private var idleCycles = IdleCycles()
+    private var lastPeerStates: [MemberState?] = []
 
     init(at now: Moment) { lastCycleStart = now }
 
@@ -34,7 +36,12 @@ final class CycleRateLimiter {
 
     /// Counts a finished cycle. Returns a warning to log when throttling begins, which happens at most once per
     /// ``countingWindow``.
-    func recordCycle(startedAt start: Moment, hasChanges: Bool) -> String? {
+    ///
+    /// A change in `peerStates`, the states of the other members, counts as a change too. A member that repeatedly fails
+    /// to start wakes all others, which is not a busy loop.
+    func recordCycle(startedAt start: Moment, hasChanges: Bool, peerStates: [MemberState?] = []) -> String? {
+        let hasChanges = hasChanges || peerStates != lastPeerStates
+        lastPeerStates = peerStates
         if hasChanges || idleCycles.countingSince.map({ start - $0 > Self.countingWindow }) ?? true {
             idleCycles = IdleCycles(countingSince: start)
         }

@@ -66,7 +66,10 @@ final class CycleReporter {
         var record = record
         record.took = now - record.began
         let hasChanges = flightRecord.recordCycle(record, role: cycle.ruleState.role)
-        if let warning = rateLimiter.recordCycle(startedAt: record.began, hasChanges: hasChanges) {
+        let peerStates = cluster.current?.members.filter { $0.name != me }.map(\.state) ?? []
+        if let warning = rateLimiter.recordCycle(
+            startedAt: record.began, hasChanges: hasChanges, peerStates: peerStates)
+        {
             log.warning("\(warning)")
         }
         reportWhyNoLeader(in: cycle, endedWith: reason)
