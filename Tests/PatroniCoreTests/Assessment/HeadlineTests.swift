@@ -50,6 +50,24 @@ import Testing
         #expect(Assessment(facts).headline.advice.contains("(patronictl reinit shop pg3)"))
     }
 
+    @Test func `an unreadable plan leaves no failover candidate`() {
+        var facts = Scene.healthy
+        facts.cluster.planVersions = OperationPlans.Versions(restore: KeyVersion(5))
+        let assessment = Assessment(facts)
+        #expect(assessment.failoverCandidates.isEmpty)
+        #expect(assessment.headline.level == .warning && assessment.headline.advice.contains(#""restore""#))
+    }
+
+    @Test func `a primary without its agent is also reported after maintenance mode has ended`() {
+        var paused = Scene.healthy
+        paused.cluster.leader = nil
+        paused.silence("pg1")
+        var resumed = paused
+        paused.settings.isPaused = true
+        resumed.obstacles([("pg1", "unreachable", "is not responding"), ("pg2", "primary_elsewhere", "is waiting")])
+        #expect(Assessment(resumed).headline == Assessment(paused).headline)
+    }
+
     @Test func `a write report survives its way through JSON`() throws {
         for outcome: WriteReport.Outcome in [
             .written, .unconfirmedByStandbys, .readOnly("x"), .connectionRefused("y"), .loginRefused("z"),
