@@ -108,6 +108,7 @@ simulate: simulator ## whole clusters in virtual time, as many as fit into some 
 	$(SIMULATOR) run --for 30s --histories 400 --mode incidents --jobs 2
 	$(SIMULATOR) run --for 30s --histories 400 --mode sites --jobs 2
 	$(SIMULATOR) run --for 30s --histories 400 --mode commits --jobs 2
+	$(SIMULATOR) run --for 20s --histories 400 --mode operations --jobs 2
 
 unseen: simulator ## two minutes of histories that nobody has seen before; what fails there is news
 	@first=$${FIRST:-$$(od -An -N4 -tu4 /dev/urandom | tr -d ' ')}; \

@@ -58,8 +58,8 @@ extension APIHandler {
     private static let maximumDCSWriteAttempts = 5
 
     func putConfiguration(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
-        let values = try body(of: request)
-        let cluster = try await readCluster()
+        let (new, cluster) = (try body(of: request), try await readCluster())
+        let values = RotationRecord.preserved(in: new, replacing: cluster.configuration?.values)
         if let stored = cluster.configuration, values.isEquivalent(to: stored.values) {
             return .json(200, .object(values))
         }

@@ -43,8 +43,11 @@ extension APIHandler {
         let report = isPrimary ? await writeProbeCache.recentReport(.readOnlyCheck) : nil
         let maintenance = await EtcdReport.readMetrics(scope: rendered.snapshot.scope)
         let backup = Metrics.text(await backups?.report(), of: rendered.snapshot)
+        let virtualIP = Metrics.text(
+            await VirtualIPReport.read(rendered.snapshot.virtualIP, time: time), of: rendered.snapshot)
         return .page(
-            200, "text/plain", rendered.body(.metrics, at: time.now, writes: report) + maintenance + backup.utf8)
+            200, "text/plain",
+            rendered.body(.metrics, at: time.now, writes: report) + maintenance + (backup + virtualIP).utf8)
     }
 
     func whyPage(_ request: ServerRequest) async -> ServerResponse {

@@ -137,12 +137,12 @@ package actor Agent {
     /// Returns nil once the failover drill has started, or the reason for the refusal.
     package func startDrill() async -> String? { await loop.control.requestExecutor.startDrill() }
 
-    package func rehearseUpgrade(_ request: UpgradeRequest) async -> UpgradeReport {
-        await loop.operations.upgradeCoordinator.rehearse(request)
+    package func rehearseUpgrade(_ request: UpgradeRequest) async -> PrecheckReport {
+        await loop.services.replacementChecks.rehearse(request)
     }
 
-    package func respond(to request: MemberRestoreRequest) async -> RestoreReport {
-        await loop.operations.restoreCoordinator.respond(to: request)
+    package func respond(to request: MemberRestoreRequest) async -> PrecheckReport {
+        await loop.services.replacementChecks.respond(to: request)
     }
 
     // MARK: Requests from other members

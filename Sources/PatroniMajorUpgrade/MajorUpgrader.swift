@@ -11,7 +11,7 @@ import PatroniWALRecovery
 import SystemPackage
 
 /// Performs the steps of a major upgrade and keeps their state. The old cluster stays intact until
-/// ``activateUpgradedCluster()`` is called.
+/// ``activateStagedData()`` is called.
 @PostgresActor
 package final class MajorUpgrader {
     /// The state of one attempt. It is discarded when the attempt is completed or rolled back.
@@ -28,6 +28,9 @@ package final class MajorUpgrader {
     /// How long a successful rehearsal (a trial upgrade of a schema-only copy) stays valid. `patronictl upgrade` runs
     /// the rehearsal first, and the leader does not repeat it within this time.
     private static let rehearsalValidity: Duration = .seconds(120)
+
+    /// The timeout of the long steps. The duration of pg_upgrade grows with the size of the schema.
+    private static let stepTimeout: Duration = .seconds(6 * 3600)
 
     private let instance: LocalInstance
     private let tracker: PostmasterTracker
@@ -97,16 +100,14 @@ package final class MajorUpgrader {
 
     // MARK: Upgrading the primary
 
-    package func checkUpgrade(_ request: UpgradeRequest, by deadline: Moment) async -> UpgradeReport {
+    package func check(_ plan: MajorUpgrade, asLeader: Bool, _: MemberBackupSettings) async -> PrecheckReport {
+        let (request, deadline) = (plan.request, time.now + UpgradeRequest.rehearsalTimeout)
         do throws(JobFailure) { try await acquireRehearsalDirectories(by: deadline) } catch {
-            return UpgradeReport([UpgradeFinding(.blocking, error.explanation)])
+            return PrecheckReport(blockedBy: error.explanation)
         }
         defer { areRehearsalDirectoriesInUse = false }
-        if attempt.preparedPgUpgrade != nil {
-            return UpgradeReport([UpgradeFinding(.blocking, "a major upgrade is in progress on this member")])
-        }
         attempt.lastRehearsal = nil
-        var report = UpgradeReport()
+        var report = PrecheckReport()
         let rehearsedSettings = instance.settings
         do throws(JobFailure) {
             let subject = try await readUpgradeContext(request, by: deadline)
@@ -117,68 +118,87 @@ package final class MajorUpgrader {
             report.addFinding(
                 .ok, "found PostgreSQL \(request.version) binaries in \"\(subject.newBinaries.binDirectory)\"")
             try await subject.checkPreconditions(&report, by: deadline)
-            if report.isUpgradePossible {
+            if report.hasPassed {
                 try await UpgradeRehearsal(context: subject, connectionString: connections.maintenanceConnectionString)
                     .run(
                         &report, by: deadline)
             }
-            if report.isUpgradePossible, subject.facts.isPrimary {
+            if report.hasPassed, subject.facts.isPrimary {
                 attempt.lastRehearsal = (request, rehearsedSettings, time.now)
             }
         } catch { report.addFinding(.blocking, error.explanation) }
         return report
     }
 
-    package func prepareUpgrade(
-        _ request: UpgradeRequest, lastTimeline: Timeline?, by deadline: Moment
-    ) async throws(JobFailure) {
+    package func stage(
+        _ plan: MajorUpgrade, timeline: Timeline, _: MemberBackupSettings,
+        progress: @escaping @Sendable (String) -> Void
+    ) async throws(JobFailure) -> (timeline: Timeline, summary: String?) {
+        let (request, deadline) = (plan.request, time.now + Self.stepTimeout)
         try await acquireRehearsalDirectories(by: deadline)
         let last = attempt.lastRehearsal.take()
+        attempt.preparedPgUpgrade = nil
         defer { areRehearsalDirectoriesInUse = false }
         let subject = try await readUpgradeContext(request, by: deadline)
         try await subject.configuration.layout.rollBack(time: time)
-        var report = UpgradeReport()
+        var report = PrecheckReport()
         try await subject.checkPreconditions(&report, by: deadline)
         let isRehearsed = last.map {
             $0.request == request && $0.settings == instance.settings && time.now - $0.at < Self.rehearsalValidity
         }
-        if report.isUpgradePossible, isRehearsed != true {
+        if report.hasPassed, isRehearsed != true {
             try await UpgradeRehearsal(context: subject, connectionString: connections.maintenanceConnectionString).run(
                 &report, by: deadline)
         }
         if let obstacle = report.firstBlockingProblem { throw JobFailure(obstacle) }
-        attempt.preparedPgUpgrade = try await PreparedPgUpgrade(
-            subject, in: subject.configuration.layout, lastTimeline: lastTimeline, by: deadline)
+        let prepared = try await PreparedPgUpgrade(
+            subject, in: subject.configuration.layout, firstTimeline: timeline, by: deadline)
+        attempt.preparedPgUpgrade = prepared
+        return (prepared.timeline.number, nil)
     }
 
-    package func runPgUpgrade(by deadline: Moment) async throws(JobFailure) -> PgUpgradeResult {
-        guard let conversion = attempt.preparedPgUpgrade else { throw JobFailure("the upgrade has not been prepared") }
+    package func prepareStop() {}
+
+    package func convert(_ plan: MajorUpgrade) async throws(JobFailure) -> MajorUpgrade {
+        guard let conversion = attempt.preparedPgUpgrade.take() else {
+            throw JobFailure("the upgrade has not been prepared")
+        }
         guard conversion.context.configuration.server.settings == instance.settings else {
             throw JobFailure("the PostgreSQL configuration has changed since the upgrade rehearsal")
         }
         if let refusal = JobToken.current.reasonToAbort(at: time.now) { throw JobFailure(refusal) }
         // Suspend the search for a postmaster, so that the agent does not mistake the servers that pg_upgrade starts
         // for the member's server.
-        return try await tracker.withDiscoverySuspended { () async throws(JobFailure) -> PgUpgradeResult in
-            var result: PgUpgradeResult
-            do throws(JobFailure) { result = try await conversion.run(by: deadline).result } catch {
+        return try await tracker.withDiscoverySuspended { () async throws(JobFailure) -> MajorUpgrade in
+            let result: PgUpgradeResult
+            do throws(JobFailure) { result = try await conversion.run(by: time.now + Self.stepTimeout).result } catch {
                 // Roll back, because an interrupted pg_upgrade leaves its server running.
                 try? await conversion.layout.rollBack(time: time)
                 throw error
             }
             attempt.newClusterIdentifier = result.newSystemIdentifier
             let subject = conversion.context
-            result.postUpgradeAdvice =
+            var advice =
                 conversion.omittedSettingWarnings + subject.facts.postUpgradeTasks(conversion.capabilities)
                 + result.postUpgradeAdvice
-            if let warning = await subject.debianRegistrationWarning() { result.postUpgradeAdvice.append(warning) }
-            result.postUpgradeAdvice.append(
+            if let warning = await subject.debianRegistrationWarning() { advice.append(warning) }
+            advice.append(
                 "the pg_upgrade logs and scripts are in \"\(conversion.layout.reportDirectory)\" on \(instance.name)")
-            return result
+            for text in advice { log.warning("\(plan.title): \(text)") }
+            var committed = plan.activatingDatabase(result.newSystemIdentifier, insteadOf: result.oldSystemIdentifier)
+            (committed.oldTimeline, committed.postUpgradeAdvice) = (result.oldTimeline, advice)
+            return committed
         }
     }
 
-    package func activateUpgradedCluster() async throws(JobFailure) {
+    package func stagingState() async -> StagingState {
+        if let identifier = attempt.newClusterIdentifier { return .converted(identifier) }
+        if attempt.preparedPgUpgrade != nil { return .prepared }
+        let layout = await readLayout()
+        return await offPool { FileReading.exists(layout.workspace.path) } ? .incomplete : .empty
+    }
+
+    package func activateStagedData() async throws(JobFailure) {
         let (layout, current) = (await readLayout(), instance.binaries.binDirectory)
         do throws(JobFailure) {
             let found = try await runFileOperation { () throws(FileError) -> (UpgradedClusterMarker, FilePath)? in
@@ -207,10 +227,17 @@ package final class MajorUpgrader {
         }
     }
 
-    package func rollBackUpgrade() async throws(JobFailure) {
-        // Suspend postmaster discovery during the rollback only if the old server is stopped. A running old server must
-        // stay visible to the HA loop.
-        try await tracker.withDiscoverySuspended(if: !tracker.isRunning) { () async throws(JobFailure) in
+    package func discardStagedData() async throws(JobFailure) {
+        try await acquireRehearsalDirectories(by: .distantFuture)
+        defer { areRehearsalDirectoriesInUse = false }
+        try await rollBack(mightHaveRunPgUpgrade: attempt.newClusterIdentifier != nil)
+    }
+
+    /// pg_upgrade might have left a server running, which the agent must not adopt. In any other case, the member's own
+    /// server can be running or starting, and must stay visible to the HA loop.
+    private func rollBack(mightHaveRunPgUpgrade: Bool) async throws(JobFailure) {
+        let hidesServers = mightHaveRunPgUpgrade && !tracker.isRunning
+        try await tracker.withDiscoverySuspended(if: hidesServers) { () async throws(JobFailure) in
             let layout = await readLayout()
             attempt.preparedPgUpgrade = nil
             do throws(JobFailure) { try await layout.rollBack(time: time) } catch {
@@ -220,11 +247,12 @@ package final class MajorUpgrader {
                 }
                 throw error
             }
-            if !tracker.isRunning { endAttempt() }
+            if hidesServers { endAttempt() }
+            attempt.newClusterIdentifier = nil
         }
     }
 
-    package func recoverInterruptedUpgrade() async {
+    package func recoverAfterAgentExit() async {
         let layout = await readLayout()
         let (hasWorkspace, converted, retired) = await offPool {
             (
@@ -247,12 +275,25 @@ package final class MajorUpgrader {
         }
         guard hasWorkspace, converted == nil else { return }
         log.warning("removing the files of an interrupted upgrade")
-        do throws(JobFailure) { try await rollBackUpgrade() } catch { log.error("\(error)") }
+        do throws(JobFailure) { try await rollBack(mightHaveRunPgUpgrade: true) } catch { log.error("\(error)") }
+    }
+
+    /// A failure of ANALYZE does not fail the upgrade, because missing statistics only make queries slow.
+    package func complete(_ plan: MajorUpgrade) async -> MajorUpgrade {
+        var plan = plan
+        do throws(JobFailure) { try await analyze(by: time.now + Self.stepTimeout) } catch {
+            let advice = Finding(
+                .notice, "could not collect optimizer statistics: \(error)",
+                hint: "Run \"vacuumdb --all --analyze-in-stages\".")
+            log.error("\(advice.text)")
+            plan.postUpgradeAdvice = (plan.postUpgradeAdvice ?? []) + [advice.text]
+        }
+        return plan
     }
 
     /// Collects planner statistics with vacuumdb. pg_upgrade migrates no statistics before PostgreSQL 18, and only some
     /// of them in later versions.
-    package func analyze(by deadline: Moment) async throws(JobFailure) {
+    private func analyze(by deadline: Moment) async throws(JobFailure) {
         await deleteOldClusterData(.tablespacesOnly)
         let version = await instance.binaries.majorVersion(by: deadline) ?? 0
         var login = connections.maintenanceConnectionString
@@ -284,9 +325,9 @@ package final class MajorUpgrader {
         endAttempt()
     }
 
-    package func cloneUpgradedCluster(
-        from leader: Member, _ plan: MajorUpgrade, deletion: OldDataDeletion
-    ) async throws(JobFailure) -> UpgradedCloneResult {
+    package func stageBaseBackup(of leader: Member, _ plan: MajorUpgrade, deletion: OldDataDeletion)
+        async throws(JobFailure) -> Bool
+    {
         guard let address = leader.endpoint.map(ServerAddress.init), let identifier = plan.newSystemIdentifier else {
             throw JobFailure("leader \"\(leader.name)\" has not published its connection address")
         }
@@ -298,28 +339,24 @@ package final class MajorUpgrader {
             newVersion: plan.targetVersion,
             isStrictlySynchronous: instance.cluster.isSynchronous && instance.cluster.isSynchronousModeStrict,
             logger: log, time: time)
-        try await layout.rollBack(time: time)
+        try await discardStagedData()
         let hasCommits = try await preserveUnreplicatedCommits(replica, address, plan)
         let (obstacle, shortage, isDelayed) = try await runFileOperation { () throws(FileError) in
             (
                 layout.blockers(version: plan.targetVersion).first,
-                try StagedBaseBackup.spaceShortageReason(in: layout),
+                try StagedBaseBackup.spaceShortage(in: layout),
                 replica.configuration.isDelayedReplica
             )
         }
         let hasUniqueData = hasCommits || isDelayed
         if let reason = obstacle ?? shortage, deletion == .forbidden || deletion == .allowedIfRedundant && hasUniqueData
         {
-            let hint = reason.contains("HINT: ") ? " Alternatively," : ". HINT: Fix the problem. Alternatively,"
             let wait = hasUniqueData ? "" : "wait until another replica has been upgraded, or "
             throw JobFailure(
-                """
-                cannot take a base backup of the upgraded primary while keeping the old data directory: \
-                \(reason)\(hint) \(wait)run "patronictl reinit" to delete the old data.
-                """
-            )
+                "cannot take a base backup of the upgraded primary while keeping the old data directory: "
+                    + reason.suggesting("\(wait)run \"patronictl reinit\" to delete the old data").text)
         }
-        if obstacle != nil { return .needsEmptyDirectory }
+        if obstacle != nil { return false }
         let discardsOldTables = shortage != nil || deletion == .requestedByOperator
         if let refusal = JobToken.current.reasonToAbort(at: time.now) { throw JobFailure(refusal) }
         if discardsOldTables {
@@ -337,7 +374,7 @@ package final class MajorUpgrader {
             throw error
         }
         attempt.newClusterIdentifier = identifier
-        return .staged
+        return true
     }
 
     /// Preserves the WAL of commits that the leader never received, once per attempt. Returns whether such commits might exist.

@@ -27,7 +27,7 @@ enum PgBackRestCompatibility {
 
 extension UpgradeContext {
     /// The problem is only a notice if the operator maintains the configuration, which can override pgBackRest's check.
-    func checkPgBackRest(_ report: inout UpgradeReport, by deadline: Moment) async {
+    func checkPgBackRest(_ report: inout PrecheckReport, by deadline: Moment) async {
         guard facts.isArchiving, let command = facts.archiveCommand, command.hasPrefix("pgbackrest "),
             let result = try? await ProgramRun(["pgbackrest", "version"], output: .captured(limit: 1024)).result(
                 by: deadline),

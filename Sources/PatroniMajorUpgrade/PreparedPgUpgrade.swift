@@ -32,6 +32,16 @@ struct UpgradeContext: Sendable {
     }
 }
 
+/// The result of a successful pg_upgrade run.
+struct PgUpgradeResult: Sendable, Hashable {
+    var oldSystemIdentifier: SystemIdentifier
+    var newSystemIdentifier: SystemIdentifier
+    /// The last timeline of the old cluster.
+    var oldTimeline: Timeline
+    /// What the operator has to do afterwards.
+    var postUpgradeAdvice: [String]
+}
+
 /// A pg_upgrade run that is ready to start. The empty target cluster has been created and test-started with the
 /// member's configuration.
 struct PreparedPgUpgrade: Sendable {
@@ -43,12 +53,12 @@ struct PreparedPgUpgrade: Sendable {
     let capabilities: VersionCapabilities
     /// Messages about settings that the new version will not use.
     let omittedSettingWarnings: [String]
-    private let timeline: UpgradeTimeline
+    let timeline: UpgradeTimeline
 
-    /// Creates the empty cluster without affecting the old server, which can be running. `lastTimeline` is the highest
-    /// timeline recorded in the DCS.
+    /// Creates the empty cluster without affecting the old server, which can be running. `firstTimeline` is the lowest
+    /// timeline that it is allowed to start on.
     init(
-        _ context: UpgradeContext, in layout: UpgradeLayout, lastTimeline: Timeline?, by deadline: Moment
+        _ context: UpgradeContext, in layout: UpgradeLayout, firstTimeline: Timeline?, by deadline: Moment
     ) async throws(JobFailure) {
         let (workspace, binaries, version) = (layout.workspace, context.newBinaries, context.newVersion)
         let configuration = context.configuration
@@ -64,7 +74,7 @@ struct PreparedPgUpgrade: Sendable {
         if capabilities.settingDefaults.isEmpty {
             throw JobFailure("could not start PostgreSQL \(version): \(listing.errorSummary)")
         }
-        timeline = try await UpgradeTimeline(after: lastTimeline, configuration, binaries: binaries, by: deadline)
+        timeline = try await UpgradeTimeline(atLeast: firstTimeline, configuration, binaries: binaries, by: deadline)
         try await workspace.runRequiringSuccess(
             binaries.path(.resetWAL), timeline.pgResetwalArguments + [staged.string], with: binaries, by: deadline)
         let disabled = try await configuration.copyFiles(to: staged, for: binaries, by: deadline)
@@ -130,7 +140,8 @@ struct PreparedPgUpgrade: Sendable {
         return (
             database,
             PgUpgradeResult(
-                newSystemIdentifier: current.systemIdentifier, oldTimeline: oldTimeline, postUpgradeAdvice: advice)
+                oldSystemIdentifier: last.systemIdentifier, newSystemIdentifier: current.systemIdentifier,
+                oldTimeline: oldTimeline, postUpgradeAdvice: advice)
         )
     }
 

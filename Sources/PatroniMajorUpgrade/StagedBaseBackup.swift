@@ -24,7 +24,7 @@ package struct StagedBaseBackup: Sendable {
     }
 
     /// Returns the reason why the new cluster does not fit next to the old one, or nil if it fits. This call blocks.
-    package static func spaceShortageReason(in layout: UpgradeLayout) throws(FileError) -> String? {
+    package static func spaceShortage(in layout: UpgradeLayout) throws(FileError) -> Finding? {
         let own = try ["base", "global"].map { layout.dataDirectory.appending($0) } + layout.externalDirectories(.wal)
         var needs = [(directory: layout.dataDirectory, bytes: own.reduce(0) { $0 + AuxiliaryFileCopier.size(of: $1) })]
         for directory in try layout.externalDirectories(.tablespace) {
@@ -36,11 +36,12 @@ package struct StagedBaseBackup: Sendable {
         for (directory, bytes) in needs {
             let (needed, free) = (bytes + bytes / 10, try FileSystemSpace.at(directory).availableBytes)
             if free < needed {
-                return
+                return Finding(
+                    .blocking,
                     """
                     not enough disk space in "\(directory)" for both the old and the new data (\(needed >> 20) MB \
                     required, \(free >> 20) MB free)
-                    """
+                    """)
             }
         }
         return nil

@@ -81,7 +81,7 @@ struct UpgradeFacts: Sendable {
     }
 
     func addCompatibilityFindings(
-        with capabilities: VersionCapabilities, version new: Int, _ report: inout UpgradeReport
+        with capabilities: VersionCapabilities, version new: Int, _ report: inout PrecheckReport
     ) {
         let names = Set(extensions.map(\.name)).sorted()
         let missing = names.filter { capabilities.extensionVersions[$0] == nil }

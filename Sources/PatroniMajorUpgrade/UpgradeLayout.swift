@@ -1,6 +1,7 @@
 // The paths that a major upgrade uses, and checks that its final renames will succeed.
 
 import Glibc
+import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniPorts
@@ -97,7 +98,7 @@ package struct UpgradeLayout: Sendable, Hashable {
 extension UpgradeLayout {
     /// Returns the reasons why the data directory cannot be replaced by an upgraded cluster of major version `version`.
     /// In a restore, `version` is nil. Any test files are removed again. This call blocks.
-    package func blockers(version: Int?) -> [String] {
+    package func blockers(version: Int?) -> [Finding] {
         var found = (version == nil ? [] : Self.blockers(inShellPath: dataDirectory)) + mountBlockers()
         do throws(FileError) {
             found += try symlinkBlockers(version: version)
@@ -110,69 +111,64 @@ extension UpgradeLayout {
                 error.cause == .system(.init(EXDEV))
                 ? "Its file system cannot rename it. Copy the data into a new directory."
                 : "Make its parent directory writable."
+            let replacement = version == nil ? "restored" : "upgraded"
             found.append(
-                """
-                cannot replace data directory "\(dataDirectory)" with the \(version == nil ? "restored" : "upgraded") one: \
-                \(error). HINT: \(hint)
-                """
-            )
+                Finding(
+                    .blocking,
+                    "cannot replace data directory \"\(dataDirectory)\" with the \(replacement) one: \(error)",
+                    hint: hint))
         }
         return found
     }
 
     /// Rejects unsafe characters, because pg_upgrade and pg_ctl put paths into shell commands without escaping them.
-    static func blockers(inShellPath path: FilePath) -> [String] {
+    static func blockers(inShellPath path: FilePath) -> [Finding] {
         guard path.string.utf8.contains(where: { $0 < 0x20 || "'\"$`\\".utf8.contains($0) }) else { return [] }
-        return ["pg_upgrade cannot use \"\(path)\": the path contains a quote, $, a backslash or a control character"]
+        let reason = "the path contains a quote, $, a backslash or a control character"
+        return [Finding(.blocking, "pg_upgrade cannot use \"\(path)\": \(reason)")]
     }
 
     /// Rejects mount points. A mount point cannot be renamed, and one inside the data directory would move with the old
     /// cluster.
-    private func mountBlockers() -> [String] {
+    private func mountBlockers() -> [Finding] {
         MountTable.read().mounts.map(\.mountPoint).filter { $0.starts(with: dataDirectory) }.map { point in
             point == dataDirectory
-                ? """
-                data directory "\(dataDirectory)" is a mount point and cannot be renamed. HINT: Move the data \
-                into a subdirectory of that file system.
-                """
-                : """
-                "\(point)" is a mount point inside the data directory. HINT: Mount the file system elsewhere and \
-                use a symbolic link.
-                """
+                ? Finding(
+                    .blocking, "data directory \"\(dataDirectory)\" is a mount point and cannot be renamed",
+                    hint: "Move the data into a subdirectory of that file system.")
+                : Finding(
+                    .blocking, "\"\(point)\" is a mount point inside the data directory",
+                    hint: "Mount the file system elsewhere and use a symbolic link.")
         }
     }
 
-    private func symlinkBlockers(version: Int?) throws(FileError) -> [String] {
+    private func symlinkBlockers(version: Int?) throws(FileError) -> [Finding] {
         var found = AuxiliaryFileCopier.postgresOwnedDirectories.subtracting(["pg_wal", "pg_stat_tmp"]).sorted()
             .map { dataDirectory.appending($0) }.filter { FileReading.linkTarget($0) != nil }
             .map {
-                """
-                "\($0)" is a symbolic link, but only pg_wal and tablespaces are allowed to be outside the data \
-                directory
-                """
+                Finding(
+                    .blocking,
+                    "\"\($0)\" is a symbolic link, but only pg_wal and tablespaces are allowed to be outside the data directory"
+                )
             }
         let tablespaces = try externalDirectories(.tablespace)
         for directory in try tablespaces + externalDirectories(.wal) {
             if directory.starts(with: dataDirectory) {
                 found.append(
-                    """
-                    tablespace or WAL directory "\(directory)" is inside the data directory. HINT: Move it out of the \
-                    data directory.
-                    """
-                )
+                    Finding(
+                        .blocking, "tablespace or WAL directory \"\(directory)\" is inside the data directory",
+                        hint: "Move it out of the data directory."))
             } else if !SystemInfo.isWritable(directory) {
-                found.append("directory \"\(directory)\" is not writable")
+                found.append(Finding(.blocking, "directory \"\(directory)\" is not writable"))
             }
         }
         guard let version else { return found }
         for directory in tablespaces {
             for name in try FileReading.entryNames(in: directory) where name.hasPrefix("PG_\(version)_") {
                 found.append(
-                    """
-                    directory "\(directory.appending(name))" already exists. HINT: Remove it if no other cluster uses \
-                    it.
-                    """
-                )
+                    Finding(
+                        .blocking, "directory \"\(directory.appending(name))\" already exists",
+                        hint: "Remove it if no other cluster uses it."))
             }
         }
         return found

@@ -12,12 +12,11 @@ extension UpgradeContext {
     /// hard-linked from the old cluster.
     private static let requiredSpace: UInt64 = 1 << 30
 
-    func checkPreconditions(_ report: inout UpgradeReport, by deadline: Moment) async throws(JobFailure) {
+    func checkPreconditions(_ report: inout PrecheckReport, by deadline: Moment) async throws(JobFailure) {
         let layout = configuration.layout
-        let obstacles =
-            await offPool { layout.blockers(version: newVersion) } + facts.blockers
-            + [oldBinaries, newBinaries].flatMap { UpgradeLayout.blockers(inShellPath: $0.binDirectory) }
-        for text in obstacles { report.addFinding(.blocking, text) }
+        report.findings += await offPool { layout.blockers(version: newVersion) }
+        report.findings += facts.blockers.map { Finding(.blocking, $0) }
+        report.findings += [oldBinaries, newBinaries].flatMap { UpgradeLayout.blockers(inShellPath: $0.binDirectory) }
         await checkPgBackRest(&report, by: deadline)
         let upgrade = newBinaries.path(.upgrade)
         if await offPool({ !FileReading.exists(FilePath(upgrade)) }) {
@@ -26,11 +25,8 @@ extension UpgradeContext {
         for name in try await newBinaries.unknownSettings(among: facts.roleAndDatabaseSettings, by: deadline).sorted() {
             report.addFinding(
                 .blocking,
-                """
-                parameter "\(name)" is set for a role or database, but does not exist in PostgreSQL \(newVersion). \
-                HINT: Remove it with "ALTER ROLE … RESET" or "ALTER DATABASE … RESET".
-                """
-            )
+                "parameter \"\(name)\" is set for a role or database, but does not exist in PostgreSQL \(newVersion)",
+                hint: "Remove it with \"ALTER ROLE … RESET\" or \"ALTER DATABASE … RESET\".")
         }
         let free = try await runFileOperation { () throws(FileError) in
             try FileSystemSpace.at(layout.dataDirectory).availableBytes
@@ -47,9 +43,9 @@ extension UpgradeContext {
         if let warning = await debianRegistrationWarning() { report.addFinding(.notice, warning) }
     }
 
-    private func checkReplica(_ report: inout UpgradeReport) async throws(JobFailure) {
+    private func checkReplica(_ report: inout PrecheckReport) async throws(JobFailure) {
         let (shortage, isDelayed) = try await runFileOperation { () throws(FileError) in
-            (try StagedBaseBackup.spaceShortageReason(in: configuration.layout), configuration.isDelayedReplica)
+            (try StagedBaseBackup.spaceShortage(in: configuration.layout)?.message, configuration.isDelayedReplica)
         }
         report.hasSpaceForBothClusters = shortage == nil
         switch (shortage, isDelayed) {

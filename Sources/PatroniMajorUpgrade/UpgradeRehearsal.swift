@@ -19,7 +19,7 @@ struct UpgradeRehearsal: Sendable {
     /// Runs the rehearsal, adds its findings to `report` and cleans up. On a replica, the rehearsal only starts the new
     /// version with the replica's configuration. It skips pg_upgrade, because the replica's schema will come from the
     /// primary.
-    func run(_ report: inout UpgradeReport, by deadline: Moment) async throws(JobFailure) {
+    func run(_ report: inout PrecheckReport, by deadline: Moment) async throws(JobFailure) {
         try await Self.removeRehearsalFiles(layout, time: context.time)
         do throws(JobFailure) { try await perform(&report, by: deadline) } catch {
             try? await Self.removeRehearsalFiles(layout, time: context.time)
@@ -28,12 +28,12 @@ struct UpgradeRehearsal: Sendable {
         try await Self.removeRehearsalFiles(layout, time: context.time)
     }
 
-    private func perform(_ report: inout UpgradeReport, by deadline: Moment) async throws(JobFailure) {
-        let conversion = try await PreparedPgUpgrade(context, in: layout, lastTimeline: nil, by: deadline)
+    private func perform(_ report: inout PrecheckReport, by deadline: Moment) async throws(JobFailure) {
+        let conversion = try await PreparedPgUpgrade(context, in: layout, firstTimeline: nil, by: deadline)
         report.addFinding(.ok, "PostgreSQL \(context.newVersion) starts with this member's configuration")
         for text in conversion.omittedSettingWarnings { report.addFinding(.notice, text) }
         facts.addCompatibilityFindings(with: conversion.capabilities, version: context.newVersion, &report)
-        guard facts.isPrimary, report.isUpgradePossible else { return }
+        guard facts.isPrimary, report.hasPassed else { return }
         try await copySchema(by: deadline)
         let began = context.time.now
         let (database, result) = try await conversion.run(by: deadline)

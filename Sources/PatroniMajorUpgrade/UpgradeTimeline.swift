@@ -15,14 +15,15 @@ struct UpgradeTimeline: Sendable {
 
     init(_ number: Timeline) { self.number = number }
 
-    /// Chooses a timeline ID above `recorded` (the highest in the DCS) and above all IDs in `pg_wal`. IDs that are
+    /// Chooses a timeline ID that is at least `reserved` (from the DCS) and above all IDs in `pg_wal`. IDs that are
     /// already in the WAL archive are skipped.
     init(
-        after recorded: Timeline?, _ configuration: MemberConfiguration, binaries: PostgresBinaries, by deadline: Moment
+        atLeast reserved: Timeline?, _ configuration: MemberConfiguration, binaries: PostgresBinaries,
+        by deadline: Moment
     ) async throws(JobFailure) {
         let data = configuration.layout.dataDirectory
         let local = await offPool { HistoryFile.timelines(in: data.appending("pg_wal")) }
-        var number = (local + [recorded ?? Timeline(1)]).reduce(Timeline(1), max).next
+        var number = max(local.reduce(Timeline(1), max).next, reserved ?? Timeline(1))
         if let command = ServerParameters.recoveryConfiguration(configuration.server)["restore_command"],
             !command.isEmpty
         {

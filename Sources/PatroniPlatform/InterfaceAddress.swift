@@ -46,6 +46,11 @@ package struct EthernetInterface: Sendable, Hashable {
         (self.name, self.index, self.macAddress) = (name, index, macAddress)
     }
 
+    /// The names of the interfaces that are down or have no carrier.
+    package static var namesWithoutCarrier: Set<String> {
+        Set(interfaceEntries { name, entry in entry.ifa_flags & UInt32(IFF_RUNNING) == 0 ? name : nil })
+    }
+
     package static var all: [EthernetInterface] {
         interfaceEntries { name, entry in
             guard let socket = entry.ifa_addr, Int32(socket.pointee.sa_family) == AF_PACKET else { return nil }

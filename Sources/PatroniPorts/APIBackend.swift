@@ -55,9 +55,9 @@ package protocol APIBackend: Sendable {
 
     /// Checks whether this member can be upgraded to a new major version of PostgreSQL. It changes nothing and takes a
     /// few seconds.
-    func checkUpgrade(_ request: UpgradeRequest) async -> UpgradeReport
+    func checkUpgrade(_ request: UpgradeRequest) async -> PrecheckReport
     /// Checks whether this member is ready for a restore, or lists or deletes the data that restores have replaced.
-    func respond(to request: MemberRestoreRequest) async -> RestoreReport
+    func respond(to request: MemberRestoreRequest) async -> PrecheckReport
 
     /// Handles a notification from a Citus worker's primary. This member is the coordinator.
     func handle(_ notice: CitusWorkerNotification) async

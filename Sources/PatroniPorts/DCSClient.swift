@@ -60,10 +60,9 @@ package protocol DCSClient: Sendable {
     /// Reserves `timeline` for a promotion, but only if `last` is still the most recently reserved timeline ID in the
     /// DCS.
     func claimTimeline(_ timeline: Timeline, after last: Timeline?, by deadline: Moment) async -> WriteOutcome
-    /// Writes the plan of a major upgrade, provided that the DCS still contains the plan `last`.
-    func writeUpgrade(_ plan: MajorUpgrade, over last: MajorUpgrade?, by deadline: Moment) async -> WriteOutcome
-    /// Writes the plan of a restore, provided that the DCS still contains the plan `last`.
-    func writeRestore(_ plan: ClusterRestore, over last: ClusterRestore?, by deadline: Moment) async -> WriteOutcome
+    /// Writes a plan or the claim of a cluster operation, provided that its key still contains `last`. A nil `last`
+    /// requires that the key is absent, so an unreadable value is never overwritten.
+    func write<Value: OperationKeyValue>(_ value: Value, over last: Value?, by deadline: Moment) async -> WriteOutcome
     func writeFailsafe(_ members: [MemberName: String], by deadline: Moment) async -> WriteOutcome
 
     // MARK: Compare-and-swap writes, which are unconditional if the version is nil

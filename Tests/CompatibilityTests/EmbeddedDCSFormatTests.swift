@@ -55,7 +55,7 @@ import Testing
             "members/a": cluster.member("a").map { .object($0.json) },
             "members/b": cluster.member("b").map { .object($0.json) },
             "status": .object(cluster.status.json),
-            "upgrade": cluster.upgrade.map { .object($0.json) },
+            "upgrade": try cluster.upgrade.map { try JSON.parse($0.storedText) },
         ]
         for (key, json) in rewritten {
             #expect(try JSON.parse(#require(stored[key])).paths(missingFrom: json) == [], "\(key)")

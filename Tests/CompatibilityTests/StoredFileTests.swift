@@ -26,6 +26,17 @@ import Testing
         #expect(note.serialized(bootID: "BOOT") == text)
     }
 
+    @Test func `the plans of a restore, its undo and a major upgrade`() throws {
+        func expectRoundTrips<Plan: ReplacementPlan>(of _: Plan.Type, through steps: Set<ReplacementStep>) throws {
+            let lines = try Fixture("a8bddbcb/\(Plan.key).jsonl").lines()
+            let plans = lines.compactMap { Plan(stored: $0) }
+            #expect(try plans.map { try JSON.parse($0.storedText) } == lines.map { try JSON.parse($0) })
+            #expect(Set(plans.map(\.commonStep)) == steps)
+        }
+        try expectRoundTrips(of: ClusterRestore.self, through: [.prepare, .stop, .activate, .rebuild, .done])
+        try expectRoundTrips(of: MajorUpgrade.self, through: [.prepare, .stop, .convert, .activate, .rebuild, .done])
+    }
+
     @Test func `the seal file`() throws {
         let text = try Fixture("647a002b/patroni.seal").text()
         #expect(try Seal(text, of: "b")?.serialized(for: "b") == text)

@@ -53,7 +53,7 @@ extension IntegrationTests {
                 try await Self.write(["initialize": previous.text, "restore": restore.storedText], in: cluster)
                 try await Self.backUp(cluster)
                 restore.step = .cancelled
-                let keys = ["initialize": current.text, "restore": restore.storedText, "upgrade": upgrade.json.text()]
+                let keys = ["initialize": current.text, "restore": restore.storedText, "upgrade": upgrade.storedText]
                 try await Self.write(keys, in: cluster)
                 try leader.start()
                 try await eventually("the agent has saved the plans") {

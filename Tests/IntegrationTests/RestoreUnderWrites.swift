@@ -7,10 +7,14 @@ extension IntegrationTests {
         @Test func `the cluster returns to the target, and the undo after a switchover brings the rest back`()
             async throws
         {
+            try await run(on: .etcd3)
+        }
+
+        func run(on store: StoreKind) async throws {
             let ours = try await Lab.shared.value.ours
             var options = ClusterOptions()
             options.dynamicPostgres = ["parameters: {archive_mode: 'on'}"]
-            let cluster = try await TestCluster.prepare(.etcd3, members: [ours, ours], options: options)
+            let cluster = try await TestCluster.prepare(store, members: [ours, ours], options: options)
             try await cluster.run { cluster in
                 let (first, second) = (cluster.members[0], cluster.members[1])
                 try await UpgradeScenario.shell(on: first, "mkdir ../repo")
@@ -24,6 +28,7 @@ extension IntegrationTests {
                     throw error
                 }
             }
+            await cluster.api?.stop()
             try await Janitor.release(cluster.folder)
         }
 

@@ -23,14 +23,15 @@ struct UpgradeScenario: Sendable {
 
     /// `configure` can change the members' files before the first agent starts.
     static func with(
-        from old: Int = 15, to new: Int = 17, members count: Int = 3, options: ClusterOptions = .init(),
+        from old: Int = 15, to new: Int = 17, members count: Int = 3, store: StoreKind = .etcd3,
+        options: ClusterOptions = .init(),
         configure: (TestCluster) async throws -> Void = { _ in }, _ body: (UpgradeScenario) async throws -> Void
     ) async throws {
         var options = options
         options.postgresPrograms = try await programs(old)
         let (target, ours) = (try await programs(new), try await Lab.shared.value.ours)
         let cluster = try await TestCluster.prepare(
-            .etcd3, members: Array(repeating: ours, count: count), options: options)
+            store, members: Array(repeating: ours, count: count), options: options)
         let scenario = UpgradeScenario(
             cluster: cluster, writer: RowWriter(cluster), oldVersion: old, version: new, programs: target)
         try await cluster.run { cluster in
@@ -45,6 +46,7 @@ struct UpgradeScenario: Sendable {
             }
             await scenario.writer.stop()
         }
+        await cluster.api?.stop()
         try await Janitor.release(cluster.folder)
     }
 

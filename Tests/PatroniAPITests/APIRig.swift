@@ -23,6 +23,7 @@ final class NotingBackend: APIBackend {
         /// What the next writes of the configuration meet, before ``writeOutcome``.
         var firstOutcomes: [WriteOutcome] = []
         var peers: [PeerStatus] = []
+        var whyResponses: [MemberName: JSON] = [:]
         var restart = RestartOutcome.restarted
         var scheduled = true
         var reinitializeRefusal: ReinitRefusal?
@@ -79,13 +80,13 @@ final class NotingBackend: APIBackend {
     func explain(_ setting: String) async -> SettingExplanation? {
         SettingExplanation(setting, SettingSources(dynamic: ["ttl": 40], file: [:], environment: [:]))
     }
-    func checkUpgrade(_ question: UpgradeRequest) async -> UpgradeReport {
-        UpgradeReport([
-            UpgradeFinding(.notice, "asked for \(question.version) in \(question.binDirectory ?? "any place")")
+    func checkUpgrade(_ question: UpgradeRequest) async -> PrecheckReport {
+        PrecheckReport([
+            Finding(.notice, "asked for \(question.version) in \(question.binDirectory ?? "any place")")
         ])
     }
-    func respond(to request: MemberRestoreRequest) async -> RestoreReport {
-        RestoreReport([UpgradeFinding(.notice, request.action.rawValue)])
+    func respond(to request: MemberRestoreRequest) async -> PrecheckReport {
+        PrecheckReport([Finding(.notice, request.action.rawValue)])
     }
     func readCluster() async throws(DCSError) -> Cluster { try notes.withLock { $0.cluster }.get() }
 
@@ -110,7 +111,9 @@ final class NotingBackend: APIBackend {
     func divergedWALRecords() async -> [DivergedWAL] { notes.withLock { $0.lost.map(\.divergedWAL) } }
     func lostTransactions() async -> [LostChanges] { notes.withLock { $0.lost } }
 
-    func fetchJSON(_ path: String, from member: Member) async -> JSON? { nil }
+    func fetchJSON(_ path: String, from member: Member) async -> JSON? {
+        notes.withLock { $0.whyResponses[member.name] }
+    }
     func probeWrite(_ kind: WriteProbeKind) async -> WriteReport? {
         if kind == .commit { note("write") } else { change { $0.looks += 1 } }
         return notes.withLock { $0.writes }

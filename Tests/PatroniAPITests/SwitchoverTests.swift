@@ -98,6 +98,22 @@ import Testing
         }
     }
 
+    @Test func `a failover slot that the candidate lacks is a warning header, and the body stays the same`()
+        async throws
+    {
+        try await withAPI { rig in
+            var cluster = threeMembers()
+            cluster.members[0].upgradeProtocolVersion = MajorUpgrade.protocolVersion
+            rig.backend.change {
+                ($0.cluster, $0.whyResponses) = (.success(cluster), ["p0": ["failover_slots": ["cdc"]]])
+            }
+            let body = #"{"leader": "p0", "candidate": "p1", "scheduled_at": "2101-01-01 12:00+00"}"#
+            let answer = try await rig.send(.post, "/switchover", body)
+            #expect(answer.status == 202 && answer.text == "Switchover scheduled")
+            #expect(answer.header("X-Patroni-Warning")?.contains("cdc") == true)
+        }
+    }
+
     @Test func `a leader alone has nobody to hand over to`() async throws {
         try await withAPI { rig in
             var cluster = threeMembers()

@@ -1,6 +1,7 @@
 // The server operations that the model server of these tests does not model, each with its fixed result.
 
 import PatroniClusterModel
+import PatroniConfiguration
 import PatroniHA
 import PatroniPorts
 import PatroniSupport
@@ -30,26 +31,46 @@ extension ModelServer {
     func preserveLostWAL(comparedWith leader: Upstream) async {}
     func divergedWALRecords(by deadline: Moment) async -> [DivergedWAL] { [] }
     func lostChanges(by deadline: Moment) async -> [LostChanges] { [] }
+}
 
-    // MARK: major upgrades
+struct UnsupportedReplacer<Plan: ReplacementPlan>: DataReplacing {
+    private let failure = JobFailure("the data of this server cannot be replaced")
 
-    private static let upgradeFailure = JobFailure("this server cannot be upgraded")
-
-    func checkUpgrade(_ request: UpgradeRequest, by deadline: Moment) async -> UpgradeReport {
-        UpgradeReport([UpgradeFinding(.blocking, Self.upgradeFailure.explanation)])
+    func check(_ plan: Plan, asLeader: Bool, _: MemberBackupSettings) async -> PrecheckReport {
+        PrecheckReport(blockedBy: failure.explanation)
     }
-    func prepareUpgrade(
-        _ request: UpgradeRequest, lastTimeline: Timeline?, by deadline: Moment
-    ) async throws(JobFailure) { throw Self.upgradeFailure }
-    func runPgUpgrade(by deadline: Moment) async throws(JobFailure) -> PgUpgradeResult { throw Self.upgradeFailure }
-    func activateUpgradedCluster() async throws(JobFailure) {}
-    func rollBackUpgrade() async throws(JobFailure) {}
-    func recoverInterruptedUpgrade() async {}
-    func analyze(by deadline: Moment) async throws(JobFailure) {}
+    func stage(
+        _ plan: Plan, timeline: Timeline, _: MemberBackupSettings, progress: @escaping @Sendable (String) -> Void
+    )
+        async throws(JobFailure) -> (timeline: Timeline, summary: String?)
+    { throw failure }
+    func prepareStop() async throws(JobFailure) { throw failure }
+    func convert(_ plan: Plan) async throws(JobFailure) -> Plan { throw failure }
+    func complete(_ plan: Plan) async -> Plan { plan }
+    func stageBaseBackup(of leader: Member, _ plan: Plan, deletion: OldDataDeletion) async throws(JobFailure) -> Bool {
+        throw failure
+    }
+    func stagingState() async -> StagingState { .empty }
+    func activateStagedData() async throws(JobFailure) { throw failure }
+    func discardStagedData() async throws(JobFailure) {}
+    func recoverAfterAgentExit() async {}
+}
+
+extension UnsupportedReplacer: MajorUpgrading where Plan == MajorUpgrade {
     func findBinaries(_ request: UpgradeRequest, by deadline: Moment) async throws(JobFailure) -> FilePath? { nil }
     func useBinaries(in directory: FilePath) async throws(JobFailure) {}
-    func cloneUpgradedCluster(
-        from leader: Member, _ plan: MajorUpgrade, deletion: OldDataDeletion
-    ) async throws(JobFailure) -> UpgradedCloneResult { throw Self.upgradeFailure }
     func deletePreUpgradeData() async {}
+}
+
+extension UnsupportedReplacer: ClusterRestoring where Plan == ClusterRestore {
+    func hasPreviousTablespaceFiles() async -> Bool { false }
+    func listPreviousData() async -> PrecheckReport { PrecheckReport() }
+    func deletePreviousData() async -> PrecheckReport { PrecheckReport() }
+}
+
+extension ManagedServer {
+    init(_ server: ModelServer) {
+        self.init(
+            server, upgrader: UnsupportedReplacer<MajorUpgrade>(), restorer: UnsupportedReplacer<ClusterRestore>())
+    }
 }

@@ -129,11 +129,8 @@ final class UnreliableStore: DCSClient {
     {
         await write(deadline) { await store.writeHistory(history, over: last, by: deadline) }
     }
-    func writeUpgrade(_ plan: MajorUpgrade, over last: MajorUpgrade?, by deadline: Moment) async -> WriteOutcome {
-        .unknown(DCSError(.unavailable, "\(dcsType) keeps no plans of upgrades"))
-    }
-    func writeRestore(_ plan: ClusterRestore, over last: ClusterRestore?, by deadline: Moment) async -> WriteOutcome {
-        await write(deadline) { await store.writeRestore(plan, over: last, by: deadline) }
+    func write<Value: OperationKeyValue>(_ value: Value, over last: Value?, by deadline: Moment) async -> WriteOutcome {
+        await write(deadline) { await store.write(value, over: last, by: deadline) }
     }
     func writeFailsafe(_ members: [MemberName: String], by deadline: Moment) async -> WriteOutcome {
         await write(deadline) { await store.writeFailsafe(members, by: deadline) }

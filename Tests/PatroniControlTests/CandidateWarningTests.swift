@@ -26,8 +26,9 @@ import Testing
     }
 
     private func warnings(leader: JSON, candidate: JSON?) -> [String] {
-        CandidateWarnings.warnings(
-            for: "pg2", HandoverCapabilities(why: candidate), leader: HandoverCapabilities(why: leader))
+        HandoverCapabilities(why: leader).losses(handingOverTo: HandoverCapabilities(why: candidate)).map {
+            $0.warning(for: "pg2").text
+        }
     }
 
     @Test func `only the missing slots are named`() throws {

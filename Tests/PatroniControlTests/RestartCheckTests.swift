@@ -16,10 +16,15 @@ import Testing
         ClusterRestore(RestoreRequest(to: .latest), of: $0, at: WallTime(microseconds: 0), after: nil)
     }
 
+    static let restoring = healthy.with { $0.cluster.restore = restore }
+
     static let readiness: [(RestartCluster, RestartObstacle?)] = [
         (healthy, nil),
         (RestartCluster(["pause": true]), .maintenanceMode),
-        (healthy.with { $0.cluster.restore = restore }, .restoreInProgress),
+        (
+            restoring,
+            restoring.cluster.obstacle(toStarting: .rollingRestart).map(RestartObstacle.otherOperation) ?? .noLeader
+        ),
         (healthy.with { $0.cluster.leader = nil }, .noLeader),
         (healthy.with { $0.cluster.failover = FailoverRequest(leader: "pg1", candidate: nil) }, .leaderChanging),
         (healthy.setting("role", "replica", on: "pg1"), .leaderChanging),

@@ -22,13 +22,13 @@ import Testing
     @Test func `an abort does not end the downtime`() {
         let (plan, start) = (MajorUpgrade(UpgradeRequest(version: 17)), Moment(nanoseconds: 0))
         var downtime = WriteDowntimeTracker(plan)
-        downtime.observe(plan.advanced(to: .runPgUpgrade), at: start)
+        downtime.observe(plan.advanced(to: .convert), at: start)
         downtime.observe(plan.advanced(to: .cancelled), at: start + .seconds(1))
         #expect(downtime.isOngoing)
         #expect(downtime.finishAndDescribe(at: start + .seconds(9)) == "Write downtime: 9 s")
 
-        var late = WriteDowntimeTracker(plan.advanced(to: .runPgUpgrade))
-        late.observe(plan.advanced(to: .runPgUpgrade), at: start)
+        var late = WriteDowntimeTracker(plan.advanced(to: .convert))
+        late.observe(plan.advanced(to: .convert), at: start)
         #expect(late.finishAndDescribe(at: start + .seconds(2)) == "Write downtime: at least 2 s")
     }
 }

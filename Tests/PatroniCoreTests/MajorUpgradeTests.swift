@@ -1,4 +1,4 @@
-// The plan of a major upgrade: what each member does at each step, whoever was interrupted.
+// The plan of a major upgrade, and what the cluster derives from it.
 
 import Testing
 
@@ -16,50 +16,8 @@ import Testing
         if let old, let new, [.activateNewDatabase, .analyze, .done].contains(step) {
             plan = plan.activatingDatabase(new, insteadOf: old)
         }
-        return plan.advanced(to: step)
-    }
-
-    struct Row: Sendable, CustomTestStringConvertible {
-        var step: MajorUpgrade.Step
-        /// Of a member with the old database that leads; of one that doesn't; the same with the new database.
-        var oldLeads, oldFollows, newLeads, newFollows: MajorUpgrade.Task
-        /// What an agent does with a converted database that it finds after it was killed at this step.
-        var leftover: MajorUpgrade.LeftoverDatabaseAction
-        var testDescription: String { step.rawValue }
-
-        init(
-            _ step: MajorUpgrade.Step, _ oldLeads: MajorUpgrade.Task, _ oldFollows: MajorUpgrade.Task,
-            _ newLeads: MajorUpgrade.Task, _ newFollows: MajorUpgrade.Task,
-            _ leftover: MajorUpgrade.LeftoverDatabaseAction
-        ) {
-            (self.step, self.oldLeads, self.oldFollows) = (step, oldLeads, oldFollows)
-            (self.newLeads, self.newFollows, self.leftover) = (newLeads, newFollows, leftover)
-        }
-    }
-
-    static let table = [
-        Row(.prepare, .runPgUpgrade, .nothing, .runPgUpgrade, .nothing, .remove),
-        Row(.stopOldPrimary, .runPgUpgrade, .nothing, .runPgUpgrade, .nothing, .remove),
-        Row(.runPgUpgrade, .runPgUpgrade, .nothing, .runPgUpgrade, .nothing, .remove),
-        Row(.activateNewDatabase, .reinitialize, .reinitialize, .analyze, .nothing, .activate),
-        Row(.analyze, .reinitialize, .reinitialize, .analyze, .nothing, .activate),
-        Row(.done, .reinitialize, .reinitialize, .nothing, .nothing, .activate),
-        Row(.failed, .nothing, .nothing, .nothing, .nothing, .remove),
-        Row(.cancelled, .nothing, .nothing, .nothing, .nothing, .remove),
-    ]
-
-    @Test(arguments: table) func `each step tells each member what to do, however often it is asked`(_ row: Row) throws
-    {
-        let plan = Self.plan(row.step)
-        #expect(plan.memberTask(systemIdentifier: Self.old, isLeader: true) == row.oldLeads)
-        #expect(plan.memberTask(systemIdentifier: Self.old, isLeader: false) == row.oldFollows)
-        #expect(plan.memberTask(systemIdentifier: Self.new, isLeader: true) == row.newLeads)
-        #expect(plan.memberTask(systemIdentifier: Self.new, isLeader: false) == row.newFollows)
-        #expect(MajorUpgrade.actionForLeftoverDatabase(try #require(Self.new), plan: plan) == row.leftover)
-    }
-
-    @Test func `the table has every step`() {
-        #expect(Self.table.map(\.step) == MajorUpgrade.Step.allCases)
+        plan.step = step
+        return plan
     }
 
     @Test(arguments: MajorUpgrade.Step.allCases) func `the store gives back what was written`(
@@ -70,21 +28,11 @@ import Testing
         (plan.binDirectory, plan.oldTimeline, plan.postUpgradeAdvice) = (
             "/opt/17/bin", Timeline(3), ["run ALTER EXTENSION"]
         )
-        #expect(MajorUpgrade(stored: plan.json.text()) == plan)
+        #expect(MajorUpgrade(stored: plan.storedText) == plan)
     }
 
     @Test(arguments: ["", "{}", "[]", #"{"version": 17}"#, #"{"version": 17, "step": "later"}"#])
     func `other texts are no plan`(_ text: String) { #expect(MajorUpgrade(stored: text) == nil) }
-
-    @Test func `who is interrupted again and again gives up, and the old version stays`() {
-        var plan = MajorUpgrade(UpgradeRequest(version: 17))
-        for _ in 0..<MajorUpgrade.maximumAttempts {
-            plan = plan.startingAttempt(by: "pg1")
-            #expect(plan.needsConversion)
-        }
-        plan = plan.startingAttempt(by: "pg2")
-        #expect(plan.step == .failed && !plan.needsConversion && !plan.hasReplacedOldDatabase)
-    }
 
     @Test func `from the decision on the new database is the cluster's`() {
         var cluster = Cluster()
@@ -118,27 +66,28 @@ import Testing
         var cluster = Scene.healthy.cluster
         for index in 0...1 { cluster.members[index].upgradeProtocolVersion = MajorUpgrade.protocolVersion }
         cluster.members = cluster.members.map { Member(name: $0.name, object: $0.json) }
-        #expect(cluster.outdatedAgentsMessage?.contains("on pg3 is") == true)
+        #expect(cluster.outdatedAgents?.message.contains("on pg3 is") == true)
         cluster.members.removeLast()
-        #expect(cluster.outdatedAgentsMessage == nil)
+        #expect(cluster.outdatedAgents == nil)
     }
 
     @Test func `a stalled upgrade is the headline, also without a leader`() {
         var facts = Scene.healthy
-        facts.cluster.upgrade = Self.plan(.activateNewDatabase).recordingProblem("could not rename the directory")
+        facts.cluster.upgrade = Self.plan(.activateNewDatabase).advanced(
+            to: .activate, problem: "could not rename the directory")
         facts.cluster.leader = nil
         let headline = Assessment(facts).headline
         #expect(headline.level == .bad && headline.details.contains { $0.hasSuffix("could not rename the directory") })
-        #expect(facts.cluster.upgrade?.advanced(to: .analyze).problem == nil)
+        #expect(facts.cluster.upgrade?.advanced(to: .rebuild).problem == nil)
     }
 
     @Test func `members tell each other what they have found`() {
-        var report = UpgradeReport([UpgradeFinding(.ok, "a"), UpgradeFinding(.notice, "b")])
+        var report = PrecheckReport([Finding(.ok, "a"), Finding(.notice, "b")])
         (report.oldVersion, report.binDirectory, report.estimatedDowntime, report.replicationClientNames) = (
             15, "/bin", .seconds(7), ["x"]
         )
-        #expect(UpgradeReport(json: .object(report.json)) == report && report.isUpgradePossible)
-        let newer = UpgradeReport(json: ["findings": [["weight": "unheard-of", "text": "c"]]])
-        #expect(newer?.isUpgradePossible == false)
+        #expect(PrecheckReport(json: .object(report.json)) == report && report.hasPassed)
+        let newer = PrecheckReport(json: ["findings": [["weight": "unheard-of", "text": "c"]]])
+        #expect(newer?.hasPassed == false)
     }
 }

@@ -7,6 +7,7 @@ import PatroniConfiguration
 import Synchronization
 import SystemPackage
 
+@testable import PatroniBackup
 @testable import PatroniMajorUpgrade
 @testable import PatroniPostgres
 @testable import PatroniSupport
@@ -62,7 +63,8 @@ extension TestMember {
         let base = await BaseComponents(
             configuration, cluster: ClusterSettings(), time: time, logger: logger, binaries: programs)
         let lostWAL = await LostWALKeeper(base)
-        let database = await LocalDatabase(base, lostWAL: lostWAL, upgrader: MajorUpgrader(base, lostWAL: lostWAL))
+        let database = await LocalDatabase(
+            base, lostWAL: lostWAL, upgrader: MajorUpgrader(base, lostWAL: lostWAL), restorer: ClusterRestorer(base))
         await database.postmaster.adoptRunningServer(by: soon())
         return database
     }

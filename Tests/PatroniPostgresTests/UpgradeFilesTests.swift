@@ -61,7 +61,9 @@ import Testing
                 try #require(symlink("\(root)/\(target)", "\(root)/data/\(link)") == 0)
             }
             let found = layout.blockers(version: 17)
-            for name in ["space/PG_17_1", "data/inner", "data/base"] { #expect(found.contains { $0.contains(name) }) }
+            for name in ["space/PG_17_1", "data/inner", "data/base"] {
+                #expect(found.contains { $0.message.contains(name) })
+            }
             #expect(UpgradeLayout(dataDirectory: FilePath("\(root)/a$b")).blockers(version: 17).count == 1)
         }
     }

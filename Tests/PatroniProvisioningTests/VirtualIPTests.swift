@@ -121,6 +121,33 @@ import Testing
         }
     }
 
+    @Test(.fewAtATime, .enabled(if: SystemInfo.isSuperuser))
+    func `the last trusted settings apply if the file is no longer trusted`() async throws {
+        let node = try await TestMachine(1)
+        defer { withExtendedLifetime(node) {} }
+        let (file, saved) = (
+            node.layout.configurationDirectory.appending("vip.yml"), node.layout.stateDirectory.appending("saved.json")
+        )
+        try AtomicFile.write(file, "scope: shop\nname: pg1\nvirtual_ip: {address: 10.0.0.10/24}\n", mode: 0o644)
+        let trusted = try VirtualIPConfiguration(path: file, orSaved: saved)
+        try trusted.save(to: saved)
+        try AtomicFile.write(file, "virtual_ip: {address: 10.0.0.1/24}\n", mode: 0o664)
+        let fallback = try VirtualIPConfiguration(path: file, orSaved: saved)
+        #expect(fallback.settings == trusted.settings && fallback.member == "shop/pg1")
+        #expect(trusted.warning == nil && fallback.warning != nil)
+    }
+
+    @Test func `a node without a carrier does not serve the address`() throws {
+        var status = VirtualIPServiceStatus(updatedAt: Moment(nanoseconds: 0))
+        func outage(assigned: [String]) -> String? {
+            VirtualIPReport(VirtualIPReport(configured: ["10.0.0.10"], assigned: assigned, service: status).json)?
+                .outage
+        }
+        #expect(outage(assigned: ["10.0.0.10"]) == nil && outage(assigned: []) != nil)
+        status.isLinkDown = true
+        #expect(outage(assigned: ["10.0.0.10"])?.contains("carrier") == true)
+    }
+
     @Test(.fewAtATime) func `a new address is added to the certificate, and a writable file is not trusted`()
         async throws
     {

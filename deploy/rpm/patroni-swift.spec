@@ -75,7 +75,12 @@ if systemctl is-active --quiet patroni; then
     done
     systemctl start --no-block patroni || echo 'WARNING: could not start the new agent. HINT: Run "systemctl start patroni".' >&2
 fi
-systemctl try-restart patroni-care patroni-door patroni-vip || :
+systemctl try-restart patroni-care patroni-door || :
+if systemctl is-active --quiet patroni-vip && ! patroni vip --check-start; then
+    echo 'WARNING: patroni-vip was not restarted, because it could not start again. HINT: Fix the error above, and run "systemctl restart patroni-vip".' >&2
+else
+    systemctl try-restart patroni-vip || :
+fi
 
 %preun
 if [ "$1" = 0 ] && [ -d /run/systemd/system ]; then

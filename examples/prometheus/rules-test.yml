@@ -251,3 +251,22 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, scope: shop}
       exp_annotations: {summary: 'shop has no recent usable backup'}
+- name: the virtual IP is lost in shop and served in billing
+  interval: 1m
+  input_series:
+  - {series: 'patroni_virtual_ip_serving{scope="shop",name="pg1"}', values: 0x10}
+  - {series: 'patroni_virtual_ip_ready{scope="shop",name="pg1"}', values: 0x10}
+  - {series: 'patroni_virtual_ip_serving{scope="billing",name="pg1"}', values: 1x10}
+  - {series: 'patroni_virtual_ip_serving{scope="billing",name="pg2"}', values: 0x10}
+  - {series: 'patroni_virtual_ip_ready{scope="billing",name="pg2"}', values: 1x10}
+  alert_rule_test:
+  - eval_time: 2m
+    alertname: PatroniVirtualIPUnavailable
+    exp_alerts:
+    - exp_labels: {severity: critical, scope: shop}
+      exp_annotations: {summary: 'No member of shop serves its virtual IP'}
+  - eval_time: 6m
+    alertname: PatroniVirtualIPNotReady
+    exp_alerts:
+    - exp_labels: {severity: warning, scope: shop, name: pg1}
+      exp_annotations: {summary: 'pg1 in shop cannot serve the virtual IP'}

@@ -87,6 +87,16 @@ groups:
     for: 30m
     labels: {severity: warning}
     annotations: {summary: '{{ $labels.name }} in {{ $labels.scope }} reports a problem with backups or WAL archiving'}
+  - alert: PatroniVirtualIPUnavailable
+    expr: max by (scope) (patroni_virtual_ip_serving) == 0
+    for: 1m
+    labels: {severity: critical}
+    annotations: {summary: 'No member of {{ $labels.scope }} serves its virtual IP'}
+  - alert: PatroniVirtualIPNotReady
+    expr: max by (scope, name) (patroni_virtual_ip_ready) == 0
+    for: 5m
+    labels: {severity: warning}
+    annotations: {summary: '{{ $labels.name }} in {{ $labels.scope }} cannot serve the virtual IP'}
   - alert: PatroniPaused
     expr: max by (scope) (patroni_is_paused) == 1
     for: 1h

@@ -3,6 +3,7 @@
 
 import Logging
 import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniHA
 import PatroniHTTP
 import PatroniPlatform
@@ -64,6 +65,9 @@ struct SwitchoverCommand: Sendable {
     /// How long a response can be delayed. It is shorter than the request timeout of `patronictl`.
     static let maximumWait: Duration = .seconds(540)
 
+    /// The value is a JSON string, so it contains only printable ASCII. The status and the body are those of Patroni.
+    static let warningHeaderName = "X-Patroni-Warning"
+
     /// The cluster before the request.
     let cluster: Cluster
     let settings: ClusterSettings
@@ -86,7 +90,10 @@ struct SwitchoverCommand: Sendable {
                 log.warning("received failover request with leader specified - performing switchover instead")
             }
             if request.scheduledAt == nil { try await requireEligibleCandidate(for: request) }
-            return await submit(request)
+            let warnings = await warnings(for: request)
+            var response = await submit(request)
+            response.headers += warnings.map { (Self.warningHeaderName, JSON.string($0.message).text()) }
+            return response
         } catch {
             return error.response
         }
@@ -137,6 +144,14 @@ struct SwitchoverCommand: Sendable {
             throw RequestRejection(
                 412, "\(request.action.rawValue) is not possible: no good candidates have been found")
         }
+    }
+
+    private func warnings(for request: SwitchoverRequest) async -> [Finding] {
+        guard request.action == .switchover else { return [] }
+        let failover = FailoverRequest(leader: request.leader, candidate: request.candidate, site: request.site)
+        let check = await HandoverCheck(failover, in: cluster, settings) { await backend.fetchJSON("why", from: $0) }
+        for warning in check.warnings { log.warning("switchover: \(warning.text)") }
+        return check.warnings
     }
 
     private func submit(_ request: SwitchoverRequest) async -> ServerResponse {

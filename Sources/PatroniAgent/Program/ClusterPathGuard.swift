@@ -180,13 +180,9 @@ actor ClusterPathGuard: DCSClient {
     nonisolated func claimTimeline(
         _ timeline: Timeline, after last: Timeline?, by deadline: Moment
     ) async -> WriteOutcome { await wrappedClient.claimTimeline(timeline, after: last, by: deadline) }
-    nonisolated func writeRestore(
-        _ plan: ClusterRestore, over last: ClusterRestore?, by deadline: Moment
-    ) async -> WriteOutcome { await wrappedClient.writeRestore(plan, over: last, by: deadline) }
-
-    nonisolated func writeUpgrade(
-        _ plan: MajorUpgrade, over last: MajorUpgrade?, by deadline: Moment
-    ) async -> WriteOutcome { await wrappedClient.writeUpgrade(plan, over: last, by: deadline) }
+    nonisolated func write<Value: OperationKeyValue>(
+        _ value: Value, over last: Value?, by deadline: Moment
+    ) async -> WriteOutcome { await wrappedClient.write(value, over: last, by: deadline) }
     nonisolated func writeFailsafe(
         _ members: [MemberName: String], by deadline: Moment
     ) async -> WriteOutcome { await wrappedClient.writeFailsafe(members, by: deadline) }

@@ -96,7 +96,11 @@ struct PatroniProgram: Sendable {
         } catch { throw StartFailure(error.description) }
         await agent.attach(server)
         serviceReporter?.enter(.running)
+        let handover = VirtualIPHandover(
+            status: ports.status, backend: AgentBackend(agent: agent), time: time, log: log)
+        let handingOver = Task { await handover.run() }
         let end = await agent.run()
+        handingOver.cancel()
         await guards.prepareForAgentExit()
         await server.stop(by: time.now + .seconds(1))
         backingUp.cancel()

@@ -87,9 +87,11 @@ package final class ClusterRestorer {
     }
 
     /// Returns why the data directory cannot be replaced, or nil.
-    private func replacementObstacle(in layout: UpgradeLayout) async -> String? {
-        await offPool { () -> String? in
-            do throws(BackupError) { try RestoreWorkspace(layout).requireOwnedOrUnused() } catch { return error.line }
+    private func replacementObstacle(in layout: UpgradeLayout) async -> Finding? {
+        await offPool { () -> Finding? in
+            do throws(BackupError) { try RestoreWorkspace(layout).requireOwnedOrUnused() } catch {
+                return error.finding
+            }
             return layout.blockers(version: nil).first
         }
     }
@@ -102,14 +104,14 @@ package final class ClusterRestorer {
         guard let repository = PgBackRest(member: backup) else {
             throw JobFailure("backups are not set up for this cluster. HINT: See backups.md.")
         }
-        if let obstacle = await replacementObstacle(in: layout) { throw JobFailure(obstacle) }
+        if let obstacle = await replacementObstacle(in: layout) { throw JobFailure(obstacle.text) }
         return RestoreStaging(
             plan: plan, layout: layout, repository: repository, binaries: instance.binaries,
             primary: connections.maintenanceConnectionString, time: time)
     }
 
-    package func check(_ plan: ClusterRestore, asLeader: Bool, _ backup: MemberBackupSettings) async -> RestoreReport {
-        var report = RestoreReport()
+    package func check(_ plan: ClusterRestore, asLeader: Bool, _ backup: MemberBackupSettings) async -> PrecheckReport {
+        var report = PrecheckReport()
         do throws(JobFailure) {
             if let server = try? await instance.server() {
                 let files = MemberConfiguration(server: server, layout: await readLayout())
@@ -119,15 +121,15 @@ package final class ClusterRestorer {
                 report.findings = try await exclusively { layout throws(JobFailure) in
                     let staging = try await staging(plan, backup, in: layout)
                     let steps = try await runBackupOperation { () throws(BackupError) in try await staging.describe() }
-                    let notice = await staging.unloggedTablesNotice().map { [UpgradeFinding(.notice, $0)] } ?? []
-                    return steps.map { UpgradeFinding(.ok, $0) } + notice
+                    let notice = await staging.unloggedTablesNotice().map { [Finding(.notice, $0)] } ?? []
+                    return steps.map { Finding(.ok, $0) } + notice
                 }
             } else {
                 let obstacle = try await baseBackupObstacle(in: await readLayout())
                 report.hasSpaceForBothClusters = obstacle == nil
                 report.addFinding(
                     obstacle == nil ? .ok : .notice,
-                    obstacle.map { "will stay stopped after the restore: \($0)" }
+                    obstacle.map { "will stay stopped after the restore: \($0.text)" }
                         ?? "take a base backup of the restored primary, and keep the current data")
             }
         } catch { report.addFinding(.blocking, error.explanation) }
@@ -137,7 +139,7 @@ package final class ClusterRestorer {
     package func stage(
         _ plan: ClusterRestore, timeline: Timeline, _ backup: MemberBackupSettings,
         progress: @escaping @Sendable (String) -> Void
-    ) async throws(JobFailure) -> (timeline: Timeline, summary: String) {
+    ) async throws(JobFailure) -> (timeline: Timeline, summary: String?) {
         try await exclusively { layout throws(JobFailure) in
             try await discard(in: layout)
             let staging = try await staging(plan, backup, in: layout)
@@ -158,7 +160,8 @@ package final class ClusterRestorer {
         }
     }
 
-    package func copyRolesToStagedData() async throws(JobFailure) {
+    /// Gives the agent's roles in the staged data the passwords that they have on the running primary.
+    package func prepareStop() async throws(JobFailure) {
         try await exclusively { layout throws(JobFailure) in
             let (settings, staged) = (instance.settings, try await requireStagedData(in: layout))
             let statements: [String]
@@ -175,7 +178,8 @@ package final class ClusterRestorer {
         }
     }
 
-    package func prepareSwitch() async throws(JobFailure) -> (timeline: Timeline, end: LSN) {
+    /// Verifies that the remaining WAL is archived, and prepares the swap.
+    package func convert(_ plan: ClusterRestore) async throws(JobFailure) -> ClusterRestore {
         try await exclusively { layout throws(JobFailure) in
             let control = try await readControl(in: layout.dataDirectory)
             guard let timeline = control.timeline,
@@ -193,30 +197,41 @@ package final class ClusterRestorer {
                     log for errors from archive_command.
                     """)
             }
-            _ = try await prepareSwap(in: layout, control)
-            return (timeline, checkpoint.lastLeaderLSN)
+            let staged = try await prepareSwap(in: layout, control)
+            var committed = plan
+            committed.commit(
+                ClusterRestore.Switch(
+                    plan.request, at: time.wallTime, timeline: staged.timeline, previousTimeline: timeline,
+                    previousEnd: checkpoint.lastLeaderLSN))
+            return committed
         }
     }
+
+    package func complete(_ plan: ClusterRestore) -> ClusterRestore { plan }
 
     // MARK: On a replica
 
-    private func baseBackupObstacle(in layout: UpgradeLayout) async throws(JobFailure) -> String? {
+    private func baseBackupObstacle(in layout: UpgradeLayout) async throws(JobFailure) -> Finding? {
         if let obstacle = await replacementObstacle(in: layout) { return obstacle }
-        return try await runFileOperation { () throws(FileError) in
-            try StagedBaseBackup.spaceShortageReason(in: layout)
-        }
+        return try await runFileOperation { () throws(FileError) in try StagedBaseBackup.spaceShortage(in: layout) }
     }
 
-    package func stageBaseBackup(of leader: Member, after last: ClusterRestore.Switch) async throws(JobFailure)
-        -> String?
+    package func stageBaseBackup(of leader: Member, _ plan: ClusterRestore, deletion: OldDataDeletion)
+        async throws(JobFailure) -> Bool
     {
-        if await stagingState() == .staged(last.timeline) { return nil }
+        guard let last = plan.switches.last else { throw JobFailure("the cluster has not been restored") }
+        if plan.hasCommitted(await stagingState()) { return true }
         guard let address = leader.endpoint.map(ServerAddress.init) else {
             throw JobFailure("leader \"\(leader.name)\" has not published its connection address")
         }
         return try await exclusively { layout throws(JobFailure) in
             try await discard(in: layout)
-            if let obstacle = try await baseBackupObstacle(in: layout) { return obstacle }
+            if let obstacle = try await baseBackupObstacle(in: layout) {
+                if deletion == .requestedByOperator { return false }
+                throw JobFailure(
+                    "could not take a base backup of the restored primary while keeping the previous data: "
+                        + obstacle.suggesting("run \"patronictl reinit\" to delete this member's previous data").text)
+            }
             try await createWorkspace(in: layout)
             let staged = layout.newClusterStagingDirectory
             do throws(JobFailure) {
@@ -239,19 +254,19 @@ package final class ClusterRestorer {
             try await runFileOperation { () throws(FileError) in
                 try StagedData(timeline: last.timeline, directory: staged.fileName).write(in: layout)
             }
-            return nil
+            return true
         }
     }
 
     // MARK: The swap
 
-    package func stagingState() async -> RestoreStagingState {
+    package func stagingState() async -> StagingState {
         let layout = await readLayout()
         return await offPool {
             guard let staged = try? StagedData.read(in: layout) else {
                 return RestoreWorkspace(layout).isOwned ? .incomplete : .empty
             }
-            return staged.previousDirectory == nil ? .staged(staged.timeline) : .activating
+            return staged.previousDirectory == nil ? .restored(staged.timeline) : .activating
         }
     }
 
@@ -278,7 +293,11 @@ package final class ClusterRestorer {
         }
     }
 
-    package func completeInterruptedActivation() async throws(JobFailure) {
+    package func recoverAfterAgentExit() async {
+        do throws(JobFailure) { try await completeInterruptedActivation() } catch { log.error("\(error)") }
+    }
+
+    private func completeInterruptedActivation() async throws(JobFailure) {
         guard await stagingState() == .activating else { return }
         try await exclusively { layout throws(JobFailure) in
             guard let staged = try await runFileOperation({ () throws(FileError) in try StagedData.read(in: layout) }),
@@ -343,18 +362,18 @@ package final class ClusterRestorer {
         return await offPool { (try? PreviousData.all(in: layout))?.contains(where: \.hasTablespaceFiles) == true }
     }
 
-    package func listPreviousData() async -> RestoreReport {
+    package func listPreviousData() async -> PrecheckReport {
         let layout = await readLayout()
         do throws(JobFailure) {
             return try await runFileOperation { () throws(FileError) in
-                RestoreReport(
+                PrecheckReport(
                     try PreviousData.all(in: layout).map { .init(.ok, "\($0.path) (\($0.size.humanReadable))") })
             }
-        } catch { return RestoreReport([UpgradeFinding(.blocking, error.explanation)]) }
+        } catch { return PrecheckReport(blockedBy: error.explanation) }
     }
 
-    package func deletePreviousData() async -> RestoreReport {
-        var report = RestoreReport()
+    package func deletePreviousData() async -> PrecheckReport {
+        var report = PrecheckReport()
         do throws(JobFailure) {
             try await exclusively { layout throws(JobFailure) in
                 guard await stagingState() == .empty else {
@@ -386,11 +405,11 @@ package final class ClusterRestorer {
 @PostgresActor
 private func runBackupOperation<Value>(_ body: () async throws(BackupError) -> Value) async throws(JobFailure) -> Value
 {
-    do throws(BackupError) { return try await body() } catch { throw JobFailure(error.line) }
+    do throws(BackupError) { return try await body() } catch { throw JobFailure(error.finding.text) }
 }
 
 extension BackupError {
-    fileprivate var line: String { hint.map { "\(message). HINT: \($0)" } ?? message }
+    fileprivate var finding: Finding { Finding(.blocking, message, hint: hint) }
 }
 
 extension ClusterRestorer: ClusterRestoring {}

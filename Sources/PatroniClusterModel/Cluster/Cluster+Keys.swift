@@ -35,6 +35,8 @@ package enum ClusterKey {
     package static let upgrade = "upgrade"
     /// The plan of a restore. Patroni does not have this key.
     package static let restore = "restore"
+    /// The claim of the cluster operation in progress (``ClusterOperation``). Patroni does not have this key.
+    package static let operation = "operation"
     /// The key that lists the replicas eligible for a sealed failover under asynchronous replication
     /// (``TakeoverList``). Patroni does not have this key.
     package static let successors = "successors"
@@ -93,6 +95,10 @@ package struct IncrementalClusterParser: Sendable {
         case ClusterKey.history: cluster.history = stored.flatMap { TimelineHistory(stored: $0.value) }
         case ClusterKey.timeline: cluster.newestReservedTimeline = stored.flatMap { Timeline(stored: $0.value) }
         case ClusterKey.upgrade, ClusterKey.restore: applyPlans()
+        case ClusterKey.operation:
+            cluster.claim = stored.flatMap { ClusterOperation(stored: $0.value) }
+            cluster.hasUnreadableClaim = stored != nil && cluster.claim == nil
+            if cluster.hasUnreadableClaim { warnings[key] = "the operation key is unreadable, which blocks operations" }
         case ClusterKey.failsafe: cluster.failsafe = stored.flatMap { Self.parseFailsafe($0.value) }
         default: if key.hasPrefix(ClusterKey.members) { applyMember(key, stored) }
         }

@@ -78,11 +78,14 @@ package struct Cluster: Sendable, Hashable {
         var upgrade: MajorUpgrade?
         var restore: ClusterRestore?
         var planVersions: OperationPlans.Versions?
+        var claim: ClusterOperation?
+        var hasUnreadableClaim: Bool?
         var warnings: [String] = []
 
         private enum CodingKeys: String, CodingKey {
             case initialize, configuration, leader, status, members, failover, sync, successors, history, failsafe
             case newestReservedTimeline = "claimedTimeline", upgrade, restore, planVersions, warnings = "complaints"
+            case claim, hasUnreadableClaim
         }
     }
 
@@ -169,6 +172,17 @@ package struct Cluster: Sendable, Hashable {
     package var planVersions: OperationPlans.Versions? {
         get { keys[0].planVersions }
         set { keys[0].planVersions = newValue }
+    }
+
+    /// The value of the key `operation`, which can describe an operation that has ended. See ``operation``.
+    package var claim: ClusterOperation? {
+        get { keys[0].claim }
+        set { keys[0].claim = newValue }
+    }
+
+    package var hasUnreadableClaim: Bool {
+        get { keys[0].hasUnreadableClaim == true }
+        set { keys[0].hasUnreadableClaim = newValue ? true : nil }
     }
 
     /// Warnings about malformed DCS keys, for the agent's log. The parser never guesses what a malformed value means.

@@ -45,10 +45,27 @@ package struct RotationRecord: Sendable, Equatable {
     }
 
     package static func fingerprint(ofPasswordsIn settings: JSONObject) -> String {
-        let sections =
-            ["restapi.authentication"] + ["superuser", "replication"].map { "postgresql.authentication.\($0)" }
-        let passwords = sections.map { settings.value("\($0).password")?.pythonText ?? "" }
-        return "passwords-" + shortHash(passwords.joined(separator: "\n"))
+        var passwords: [String: String] = [:]
+        for account in fingerprintedAccounts {
+            let section = account == "restapi" ? "restapi.authentication" : "postgresql.authentication.\(account)"
+            passwords[account] = settings.value("\(section).password")?.pythonText
+        }
+        return fingerprint(ofPasswords: passwords)
+    }
+
+    /// `passwords` is keyed by account.
+    package static func fingerprint(ofPasswords passwords: [String: String]) -> String {
+        "passwords-" + shortHash(fingerprintedAccounts.map { passwords[$0] ?? "" }.joined(separator: "\n"))
+    }
+
+    private static let fingerprintedAccounts = ["restapi", "superuser", "replication"]
+
+    /// Returns `values` with the record of the dynamic configuration that they replace. Without the record, a node that
+    /// has missed a rotation could be promoted.
+    package static func preserved(in values: JSONObject, replacing old: JSONObject?) -> JSONObject {
+        var values = values
+        if let record = old?[key] { values[key] = record }
+        return values
     }
 
     /// Returns the fingerprint of the first certificate in a PEM file.

@@ -92,6 +92,16 @@ package struct LayeredConfiguration: Sendable {
     /// throws and keeps the previous one.
     package mutating func adopt(_ loaded: LocalConfiguration) throws(ConfigurationError) -> Bool {
         if loaded.values.text() == localTree.text() { return false }
+        let rotation = RotationRecord(dynamicConfiguration: dynamic)
+        if rotation.hasRetired(settings: loaded.values, caCertificate: nil),
+            !rotation.hasRetired(settings: localTree, caCertificate: nil)
+        {
+            throw ConfigurationError(
+                """
+                the file contains passwords that "patroni rotate" has replaced. HINT: Copy the current passwords from \
+                another node, and reload again.
+                """)
+        }
         try replaceEffective(local: loaded.values, dynamic: dynamic)
         localTree = loaded.values
         loadingWarnings = loaded.warnings

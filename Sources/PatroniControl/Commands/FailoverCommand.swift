@@ -4,6 +4,7 @@ import ArgumentParser
 import Logging
 import PatroniClusterModel
 import PatroniConfiguration
+import PatroniDiagnostics
 import PatroniHA
 import PatroniHTTP
 import PatroniPorts
@@ -148,17 +149,11 @@ private struct LeaderChange {
         throw .failed("Member \(named) does not exist in \(place)cluster \(scope) or is tagged as nofailover")
     }
 
-    /// Without a named candidate, the warnings cover every member that the leader could choose.
     private func warnAboutCandidates(_ view: ClusterView, _ session: ControlSession) async {
-        guard let leader = view.cluster.leaderMember else { return }
-        let eligibility = PromotionEligibility(view.cluster, view.settings)
         let named = candidate.flatMap { $0.isEmpty ? nil : MemberName($0) }
-        let candidates = view.cluster.members.filter {
-            $0.name != leader.name && (site == nil || $0.site?.text == site)
-                && eligibility.promotionObstacle(for: $0.name, tags: $0.tags, requestedCandidate: named) == nil
-        }
-        for warning in await CandidateWarnings.fetch(for: candidates, leader: leader, session) {
-            session.terminal.printError(warning)
+        let request = FailoverRequest(leader: view.leaderName, candidate: named, site: Site(named: site))
+        for warning in await session.handoverWarnings(for: request, in: view.cluster, view.settings) {
+            session.terminal.printError("WARNING: " + warning.multilineText)
         }
     }
 
@@ -276,6 +271,15 @@ private struct LeaderChange {
 }
 
 extension ControlSession {
+    func handoverWarnings(for request: FailoverRequest, in cluster: Cluster, _ settings: ClusterSettings) async
+        -> [Finding]
+    {
+        await HandoverCheck(request, in: cluster, settings) {
+            await self.fetchJSON("why", from: $0, within: .seconds(2))
+        }
+        .warnings
+    }
+
     /// Throws unless the write is known to have succeeded.
     func requireSuccessfulDCSWrite(_ outcome: WriteOutcome) throws(ControlError) {
         switch outcome {

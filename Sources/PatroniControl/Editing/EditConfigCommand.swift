@@ -159,7 +159,8 @@ struct EditConfigCommand: ControlCommand {
         if usesEditor { return try await editUntilParsed(before, scope: scope, session) }
         var values = values
         if let replace {
-            values = try ConfigurationEdit.merge(Self.readFileOrStandardInput(replace), source: replace, into: [:])
+            let new = try ConfigurationEdit.merge(Self.readFileOrStandardInput(replace), source: replace, into: [:])
+            values = RotationRecord.preserved(in: new, replacing: values)
         }
         if let apply {
             values = try ConfigurationEdit.merge(Self.readFileOrStandardInput(apply), source: apply, into: values)

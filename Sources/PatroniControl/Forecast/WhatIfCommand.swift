@@ -43,7 +43,13 @@ struct WhatIfCommand: ControlCommand {
             case .networkPartition, .dcsOutage, .switchover: break
             }
             try requireSubjectExists(of: event, in: live)
-            let answer = WhatIfResult(event, live)
+            var answer = WhatIfResult(event, live)
+            if case .switchover(let candidate) = event {
+                let request = FailoverRequest(leader: live.leader, candidate: candidate)
+                let warnings = await session.handoverWarnings(for: request, in: live.cluster, live.settings)
+                answer.forecast.remarks += warnings.map(\.message)
+                answer.forecastIfAllReachable?.remarks += warnings.map(\.message)
+            }
             session.show(answer.lines, answer.json, format)
         case .applyConfigurationFile(let file):
             let preview = try previewConfigurationFile(file, on: live)

@@ -42,10 +42,8 @@ struct PreviousDataCommand {
 
     /// Returns the number of directories. Throws if a member has reported an error.
     private func printReports(_ action: MemberRestoreRequest.Action) async throws(ControlError) -> Int {
-        let reports = await session.send(MemberRestoreRequest(action), to: members)
-        for line in RestoreReport.lines(of: reports.map { ($0.name.text, $0.report) }) {
-            session.terminal.printLine(line)
-        }
+        let reports = await session.requestReports(MemberRestoreRequest(action), from: members)
+        for (name, report) in reports { report.printLines(of: name.text, on: session.terminal) }
         if reports.contains(where: { $0.report.firstBlockingProblem != nil }) { throw .exitWithoutMessage(1) }
         return reports.reduce(0) { $0 + $1.report.findings.count }
     }

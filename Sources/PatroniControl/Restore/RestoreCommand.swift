@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import PatroniClusterModel
+import PatroniDCSCore
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
@@ -71,9 +72,11 @@ struct RestoreCommand: ControlCommand {
             let previous = try PreviousDataCommand(view, member: member, session)
             return listPrevious ? try await previous.list() : try await previous.delete(skipsPrompt: force.isForced)
         }
-        let monitor = RestoreMonitor(
-            dcs: try session.dcsClient(scope: view.scope, group: view.groupSelection.group), session: session)
+        let monitor = try ReplacementMonitor<ClusterRestore>(view, session)
         let last = view.cluster.currentRestore
+        if view.cluster.unreadablePlanKey != nil, let obstacle = view.cluster.obstacle(toStarting: .restore) {
+            throw .failed(obstacle.multilineText)
+        }
         if abort { return try await monitor.cancel() }
         if resumes {
             guard let last else { throw .failed("there is no restore to continue") }
@@ -94,23 +97,29 @@ struct RestoreCommand: ControlCommand {
     }
 
     private func start(
-        _ request: RestoreRequest, _ view: ClusterView, _ monitor: RestoreMonitor, _ session: ControlSession
+        _ request: RestoreRequest, _ view: ClusterView, _ monitor: ReplacementMonitor<ClusterRestore>,
+        _ session: ControlSession
     ) async throws(ControlError) {
         session.terminal.printLine("Checking the restore to \(request) on all members. This can take several minutes.")
-        let precheck = await RestorePrecheck(view, request, dcsType: monitor.dcs.dcsType, session)
-        for line in precheck.lines { session.terminal.printLine(line) }
-        guard precheck.isRestorePossible, let identifier = view.cluster.systemIdentifier else {
-            throw .exitWithoutMessage(1)
-        }
+        var precheck = await ReplacementPrecheck(.restore, view, monitor.operations, session)
+        await precheck.checkRestore(request)
+        try precheck.printResult(ifPassed: Self.conclusion(of: request))
+        guard let identifier = view.cluster.systemIdentifier else { throw .failed("the cluster is not initialized") }
         if check { return }
         if !force.isForced {
             try await session.terminal.requireConfirmation(
                 "Are you sure you want to restore cluster \(view.scope) to \(request)?", else: "Aborted restore")
         }
         let plan = ClusterRestore(request, of: identifier, at: session.now, after: view.cluster.restore)
-        try await monitor.request(plan, after: view.cluster.restore)
-        session.terminal.printLine("The restore continues if you interrupt this command. To cancel it, use --abort.")
-        try await monitor.printProgressUntilFinished(plan)
+        try await monitor.start(plan, after: view.cluster.restore)
+    }
+
+    private static func conclusion(of request: RestoreRequest) -> String {
+        """
+        Ready to restore. All commits \(request.target == nil ? "after the time shown above" : "after the target") will be \
+        removed from the cluster, including those made until the switch.
+        Writes are unavailable during the switch. Every member keeps its current data, so you can undo this step.
+        """
     }
 
     private func parseTarget(_ session: ControlSession) throws(ControlError) -> RestoreTarget.Input? {

@@ -6,9 +6,7 @@ import PatroniSupport
 /// A condition under which no member is allowed to be stopped.
 enum RestartObstacle: Error, Sendable, Hashable {
     case maintenanceMode
-    case upgradeInProgress
-    case restoreInProgress
-    case unreadablePlan(String)
+    case otherOperation(Finding)
     case scheduledSwitchover
     case scheduledRestart(MemberName)
     case requestRejected(MemberName, status: Int)
@@ -30,7 +28,7 @@ enum RestartObstacle: Error, Sendable, Hashable {
     /// How long to wait for the obstacle to disappear. Nil means the whole timeout, because work is in progress.
     var waitLimit: Duration? {
         switch self {
-        case .maintenanceMode, .upgradeInProgress, .restoreInProgress, .unreadablePlan, .scheduledSwitchover,
+        case .maintenanceMode, .otherOperation, .scheduledSwitchover,
             .scheduledRestart, .requestRejected:
             .zero
         // The lock of a killed rolling restart expires within this time.
@@ -46,9 +44,7 @@ enum RestartObstacle: Error, Sendable, Hashable {
     var text: String {
         switch self {
         case .maintenanceMode: "the cluster is in maintenance mode"
-        case .upgradeInProgress: "a major upgrade is in progress"
-        case .restoreInProgress: "a restore is in progress"
-        case .unreadablePlan(let message): message
+        case .otherOperation(let obstacle): obstacle.message
         case .scheduledSwitchover: "a switchover is scheduled"
         case .scheduledRestart(let name): "a restart is scheduled on member \"\(name)\""
         case .requestRejected(let name, let status): "the REST API of member \"\(name)\" returned status \(status)"
@@ -71,9 +67,7 @@ enum RestartObstacle: Error, Sendable, Hashable {
     var hint: String {
         switch self {
         case .maintenanceMode: "Run \"patronictl resume\" first."
-        case .upgradeInProgress: "Run \"patronictl upgrade --continue\" to wait for the upgrade."
-        case .restoreInProgress: "Run \"patronictl restore --continue\" to wait for the restore."
-        case .unreadablePlan: "See \"Unreadable plans\" in clones-and-restores.md."
+        case .otherOperation(let obstacle): obstacle.hint ?? Self.generalHint
         case .scheduledSwitchover, .scheduledRestart:
             "Wait for the scheduled event, or cancel it with \"patronictl flush\"."
         case .requestRejected: "Check the REST API credentials in the \"ctl\" section of the configuration."

@@ -15,9 +15,7 @@ struct RestartSurvey: Sendable {
     /// respond.
     init(_ cluster: Cluster, statuses: [MemberName: RestartMember]) throws(RestartObstacle) {
         if cluster.settings.isPaused { throw .maintenanceMode }
-        if cluster.upgrade?.isInProgress == true { throw .upgradeInProgress }
-        if cluster.currentRestore?.isInProgress == true { throw .restoreInProgress }
-        if let message = cluster.unreadablePlanMessage { throw .unreadablePlan(message) }
+        if let obstacle = cluster.obstacle(toRunningPlanOf: .rollingRestart) { throw .otherOperation(obstacle) }
         if let request = cluster.failover { throw request.scheduledAt == nil ? .leaderChanging : .scheduledSwitchover }
         var members: [RestartMember] = []
         for name in cluster.members.map(\.name) {
@@ -96,7 +94,7 @@ struct RestartSurvey: Sendable {
                 && (canConfirm(replica, for: leader) || !settings.isSynchronous)
                 && !PromotionEligibility(cluster, settings).isMissingFromFailsafeKey(replica.name)
                 && !lacksStandbyAfterSwitchover(to: replica)
-                && replica.capabilities.canServeVirtualIP(of: leader.capabilities)
+                && !losses(ifPromoted: replica).contains(.virtualIP)
         }
     }
 
@@ -105,9 +103,11 @@ struct RestartSurvey: Sendable {
         func rank(_ replica: RestartMember) -> (Int, Int) {
             (replica.site == leader.site ? 1 : 0, replica.tags.failoverPriority)
         }
-        return currentCandidates.filter { $0.capabilities.missingFailoverSlots(of: leader.capabilities).isEmpty }.max {
-            rank($0) < rank($1)
-        }
+        return currentCandidates.filter { losses(ifPromoted: $0).isEmpty }.max { rank($0) < rank($1) }
+    }
+
+    private func losses(ifPromoted replica: RestartMember) -> [HandoverLoss] {
+        leader.capabilities.losses(handingOverTo: replica.capabilities)
     }
 
     private var currentCandidates: [RestartMember] {
@@ -119,7 +119,9 @@ struct RestartSurvey: Sendable {
     /// Throws if only a missing failover slot prevents the switchover.
     func requireFailoverSlots() throws(RestartObstacle) {
         guard candidate == nil, let replica = currentCandidates.first else { return }
-        throw .failoverSlotsMissing(replica.name, replica.capabilities.missingFailoverSlots(of: leader.capabilities))
+        for case .failoverSlots(let slots) in losses(ifPromoted: replica) {
+            throw .failoverSlotsMissing(replica.name, slots)
+        }
     }
 
     /// The slots that the leader retains for members whose keys have disappeared from the DCS. The slots of nodes that

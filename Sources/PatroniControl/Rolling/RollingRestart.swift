@@ -1,12 +1,13 @@
 // Executes a rolling restart through the members' REST APIs.
 
 import PatroniClusterModel
+import PatroniDCSCore
 import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 
-/// Restarts the members of one cluster or Citus group, one at a time. The procedure stores nothing. Each step is a
-/// single request that the agent completes on its own, so the command can be killed at any time and repeated.
+/// Restarts the members of one cluster or Citus group, one at a time. The procedure stores only its claim. Each step
+/// is a single request that the agent completes on its own, so the command can be killed at any time and repeated.
 struct RollingRestart {
     static let defaultTimeout: Duration = .seconds(300)
 
@@ -19,7 +20,11 @@ struct RollingRestart {
     func run(_ session: ControlSession, skipsPrompt: Bool) async throws(ControlError) {
         let dcs = try session.dcsClient(scope: scope, group: group)
         let monitor = RestartMonitor(session: session, dcs: dcs, timeout: timeout)
+        let operations = OperationDCS(dcs, time: session.time)
         let result = await Result.of { () async throws(ControlError) in
+            do throws(Finding) {
+                try await operations.requireAvailability(for: .rollingRestart) { session.terminal.printLine($0) }
+            } catch { throw .failed("could not start the rolling restart: \(error.multilineText)") }
             let (plan, initial) = try await makePlan(monitor)
             guard !plan.steps.isEmpty else { return session.terminal.printLine("No member needs a restart.") }
             printPlan(plan, initial, session.terminal)
@@ -27,7 +32,10 @@ struct RollingRestart {
                 try await session.terminal.requireConfirmation(
                     "Are you sure you want to start the rolling restart?", else: "Aborted rolling restart")
             }
-            try await execute(plan, madeFor: initial, monitor)
+            let claim = try await session.claim(.rollingRestart, in: operations)
+            try await claim.endAfter { () async throws(ControlError) in
+                try await execute(plan, madeFor: initial, monitor, claim)
+            }
         }
         await monitor.releaseLock()
         try result.get()
@@ -60,9 +68,9 @@ struct RollingRestart {
         }
     }
 
-    private func execute(_ plan: RestartPlan, madeFor initial: RestartSurvey, _ monitor: RestartMonitor)
-        async throws(ControlError)
-    {
+    private func execute(
+        _ plan: RestartPlan, madeFor initial: RestartSurvey, _ monitor: RestartMonitor, _ claim: OperationClaim
+    ) async throws(ControlError) {
         let session = monitor.session
         var leader = initial.leader.name
         var survey = try await waitUntilReady(monitor)
@@ -71,7 +79,11 @@ struct RollingRestart {
                 survey = try await waitUntilReady(monitor, forSwitchover: true)
             }
             try Self.requireSafe(step, in: survey, leader: leader, planned: initial)
-            session.terminal.printLine("[\(index + 1)/\(plan.steps.count)] \(step.text)")
+            let progress = "[\(index + 1)/\(plan.steps.count)] \(step.text)"
+            do { try await claim.confirm(progress) } catch {
+                throw .failed("rolling restart stopped: \(error.multilineText)")
+            }
+            session.terminal.printLine(progress)
             let before = survey
             if case .switchOver = step {
                 let response = try await switchOver(survey, session)

@@ -176,20 +176,8 @@ struct MemberTable {
     private func footer(_ page: ClusterOverview, of group: Int) -> String {
         var lines: [String] = []
         if page.isPaused { lines.append(" Maintenance mode: on") }
-        if let cluster = view.groups.first(where: { $0.number == group })?.cluster, let upgrade = cluster.upgrade,
-            upgrade.isInProgress
-        {
-            let isLeaderless = upgrade.hasReplacedOldDatabase && upgrade.problem == nil && cluster.leader == nil
-            lines.append(
-                " Upgrade to PostgreSQL \(upgrade.targetVersion): \(isLeaderless ? UpgradeMonitor.noLeaderMessage : upgrade.statusMessage)"
-            )
-        }
-        if let cluster = view.groups.first(where: { $0.number == group })?.cluster, let plan = cluster.currentRestore,
-            plan.isInProgress, plan.step != .replicas || !cluster.membersAwaitingRestoredData.isEmpty
-        {
-            let isLeaderless = plan.step == .activate && plan.problem == nil && cluster.leader == nil
-            lines.append(
-                " Restore to \(plan.request): \(isLeaderless ? plan.missingLeaderMessage : plan.statusMessage)")
+        if let line = view.groups.first(where: { $0.number == group })?.cluster.operationStatus {
+            lines.append(" " + line.withoutControlCharactersKeepingLines)
         }
         if let plan = page.scheduledSwitchover {
             lines.append(" Switchover scheduled at: \(plan.at.iso8601Text)")

@@ -66,24 +66,11 @@ struct UpgradeCommand: ControlCommand {
     func execute(_ session: ControlSession) async throws(ControlError) {
         let view = try await session.readCluster(
             scope: try session.resolveScope(clusterName), group: session.resolveCitusGroup(group))
-        let monitor = UpgradeMonitor(
-            dcs: try session.dcsClient(scope: view.scope, group: view.groupSelection.group), session: session)
-        let last = try await monitor.readUpgradePlan()
-        if abort { return try await cancel(last, monitor, session) }
+        let (monitor, last) = (try ReplacementMonitor<MajorUpgrade>(view, session), view.cluster.upgrade)
+        if abort { return try await monitor.cancel() }
         if goesOn {
             guard let last else { throw .failed("there is no upgrade to continue") }
-            if last.isInProgress { return try await monitor.printProgressUntilFinished(last) }
-            if last.step == .done {
-                session.terminal.printLine("Upgrade to PostgreSQL \(last.targetVersion): done")
-                return monitor.printAdvice(last)
-            }
-        } else if let last, last.isInProgress, !check {
-            throw .failed(
-                """
-                an upgrade to PostgreSQL \(last.targetVersion) is already in progress
-                HINT: Run "patronictl upgrade --continue" to monitor it.
-                """
-            )
+            if last.isInProgress || last.step == .done { return try await monitor.printProgressUntilFinished(last) }
         }
         guard let version = version ?? last?.targetVersion else {
             throw .failed("missing target version: specify the new major version, such as 17")
@@ -91,9 +78,10 @@ struct UpgradeCommand: ControlCommand {
         let request = UpgradeRequest(version: version, binDirectory: binDir ?? (goesOn ? last?.binDirectory : nil))
         session.terminal.printLine(
             "Rehearsing the upgrade to PostgreSQL \(version) on all members. Clients are not affected.")
-        let found = await MajorUpgradePrecheck(view, request, reinitializesManually: manualReinit, session)
-        for line in found.lines { session.terminal.printLine(line) }
-        if !found.isUpgradePossible { throw .exitWithoutMessage(1) }
+        var precheck = await ReplacementPrecheck(.upgrade, view, monitor.operations, session)
+        await precheck.checkUpgrade(request, reinitializesManually: manualReinit)
+        try precheck.printResult(
+            ifPassed: "Ready to upgrade to PostgreSQL \(version). Estimated write downtime: \(precheck.downtimeText).")
         if check { return }
         if !force.isForced {
             try await session.terminal.requireConfirmation(
@@ -103,25 +91,6 @@ struct UpgradeCommand: ControlCommand {
                 """,
                 else: "Aborted upgrade")
         }
-        let plan = MajorUpgrade(request)
-        try await monitor.writeUpgradePlan(plan, replacing: last)
-        try await monitor.printProgressUntilFinished(plan)
-    }
-
-    private func cancel(
-        _ plan: MajorUpgrade?, _ monitor: UpgradeMonitor, _ session: ControlSession
-    ) async throws(ControlError) {
-        guard let plan, plan.isInProgress else { throw .failed("no upgrade is in progress") }
-        if plan.hasReplacedOldDatabase {
-            throw .failed(
-                """
-                cannot abort the upgrade: the cluster has already switched to PostgreSQL \(plan.targetVersion) \
-                and might have accepted writes
-                """
-            )
-        }
-        try await monitor.writeUpgradePlan(plan.advanced(to: .cancelled), replacing: plan)
-        session.terminal.printLine(
-            "The upgrade was cancelled. If the primary was stopped, it will restart with the old version.")
+        try await monitor.start(MajorUpgrade(request, in: view.cluster), after: last)
     }
 }

@@ -27,6 +27,10 @@ struct KubernetesClusterSnapshot: Sendable {
         copy(configuration, "config", as: ClusterKey.configuration)
         copy(configuration, "history", as: ClusterKey.history)
         copy(configuration, "timeline", as: ClusterKey.timeline)
+        for key in [ClusterKey.restore, ClusterKey.upgrade, ClusterKey.operation] {
+            let version = KeyVersion(configuration?.annotations[KubernetesAnnotations.versionName(of: key)] ?? "0")
+            keys[key] = configuration?.annotations[key].map { StoredKey(value: $0, version: version) }
+        }
         copy(leaderLockObject, "failsafe", as: ClusterKey.failsafe)
         if let leaderLockObject {
             if let leader {
@@ -76,6 +80,9 @@ struct KubernetesClusterSnapshot: Sendable {
 
 /// Builds the Kubernetes annotations that represent each DCS key.
 enum KubernetesAnnotations {
+    /// Returns the name of the annotation that has the object's resource version from before the last write of `key`.
+    static func versionName(of key: String) -> String { key + "_version" }
+
     /// Returns the annotations for the cluster status. Fields that are nil are left unchanged, and empty ones are
     /// deleted.
     static func status(_ status: ClusterStatus) -> [KubernetesMetadataEntry] {

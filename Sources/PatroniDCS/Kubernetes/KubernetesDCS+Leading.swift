@@ -185,16 +185,6 @@ extension KubernetesDCS {
         return outcome
     }
 
-    /// Always fails, because restores by the agent are not supported on Kubernetes.
-    func writeRestore(_ plan: ClusterRestore, over last: ClusterRestore?, by deadline: Moment) async -> WriteOutcome {
-        .unknown(DCSError(.unavailable, "\(dcsType): restores are not supported with this DCS"))
-    }
-
-    /// Always fails, because major upgrades by the agent are not supported on Kubernetes.
-    func writeUpgrade(_ plan: MajorUpgrade, over last: MajorUpgrade?, by deadline: Moment) async -> WriteOutcome {
-        .unknown(DCSError(.unavailable, "\(dcsType): major upgrades are not supported with this DCS"))
-    }
-
     func writeFailsafe(_ members: [MemberName: String], by deadline: Moment) async -> WriteOutcome {
         let value = FailsafeMap.json(members)
         if let cachedLockObject, let text = cachedLockObject.annotations["failsafe"],

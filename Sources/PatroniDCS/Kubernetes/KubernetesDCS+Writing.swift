@@ -110,6 +110,27 @@ extension KubernetesDCS {
         return await addAnnotation(annotation, over: { Timeline(stored: $0) == last }, by: deadline)
     }
 
+    /// The value gets a version of its own, because the resource version also changes with the other annotations.
+    func write<Value: OperationKeyValue>(_ value: Value, over last: Value?, by deadline: Moment) async -> WriteOutcome {
+        await ensureConfigurationService(by: deadline)
+        let place = names.dataObject(names.configurationObjectName)
+        var version = KeyVersion(0)
+        let outcome = await readModifyWrite(place, by: deadline) { found, isOurs in
+            if isOurs { return .finish(.written(nil)) }
+            let text = found?.annotations[Value.key]
+            guard text == nil ? last == nil : last != nil && text.flatMap(Value.init) == last else {
+                return .finish(.conflict)
+            }
+            version = found?.version ?? version
+            let annotations = [
+                KubernetesMetadataEntry(Value.key, value.storedText),
+                KubernetesMetadataEntry(KubernetesAnnotations.versionName(of: Value.key), version.text),
+            ]
+            return .write(KubernetesWrite(objectID: place, annotations: annotations))
+        }
+        return outcome.isWritten ? .written(version) : outcome
+    }
+
     // MARK: Initialize key
 
     func writeInitialize(_ identifier: SystemIdentifier, by deadline: Moment) async -> WriteOutcome {

@@ -54,19 +54,12 @@ extension PathBasedDCSClient {
         }
     }
 
-    package func writeUpgrade(
-        _ plan: MajorUpgrade, over last: MajorUpgrade?, by deadline: Moment
+    package func write<Value: OperationKeyValue>(
+        _ value: Value, over last: Value?, by deadline: Moment
     ) async -> WriteOutcome {
-        await compareAndSwap(ClusterKey.upgrade, to: plan.json.text(), expecting: last, by: deadline) {
-            MajorUpgrade(stored: $0)
-        }
-    }
-
-    package func writeRestore(
-        _ plan: ClusterRestore, over last: ClusterRestore?, by deadline: Moment
-    ) async -> WriteOutcome {
-        await compareAndSwap(ClusterKey.restore, to: plan.storedText, expecting: last, by: deadline) {
-            ClusterRestore(stored: $0)
+        if last == nil, cachedKeys[Value.key] != nil { return .conflict }
+        return await compareAndSwap(Value.key, to: value.storedText, expecting: last, by: deadline) {
+            Value(stored: $0)
         }
     }
 

@@ -5,17 +5,22 @@ import PatroniSupport
 
 extension Assessment {
     package var failoverSlotWarnings: [String] {
-        func slots(on name: MemberName) -> Set<String>? {
-            facts.responses[name]?.whyResponse.map { HandoverCapabilities(why: $0).failoverSlots }
+        func capabilities(of name: MemberName) -> HandoverCapabilities? {
+            facts.responses[name]?.whyResponse.map(HandoverCapabilities.init)
         }
-        guard let required = facts.cluster.leaderName.flatMap(slots) else { return [] }
-        return facts.cluster.members.filter(\.isEligibleForPromotion).flatMap { member in
-            required.subtracting(slots(on: member.name) ?? required).sorted().map { slot in
-                """
-                Failover slot "\(slot)" is not synchronized on \(member.name), and is lost if that member is promoted. \
-                Check that the slot's consumer is running.
-                """
+        guard let leader = facts.cluster.leaderName.flatMap(capabilities) else { return [] }
+        var warnings: [String] = []
+        for member in facts.cluster.members where member.isEligibleForPromotion {
+            for case .failoverSlots(let slots) in leader.losses(handingOverTo: capabilities(of: member.name) ?? leader)
+            {
+                warnings += slots.sorted().map { slot in
+                    """
+                    Failover slot "\(slot)" is not synchronized on \(member.name), and is lost if that member is \
+                    promoted. Check that the slot's consumer is running.
+                    """
+                }
             }
         }
+        return warnings
     }
 }

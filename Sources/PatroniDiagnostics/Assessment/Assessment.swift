@@ -334,7 +334,7 @@ extension Assessment {
 
 extension String {
     /// The text with a full stop at the end. A quoted message might already have one.
-    var withFullStop: String { hasSuffix(".") || hasSuffix("?") ? self : self + "." }
+    package var withFullStop: String { hasSuffix(".") || hasSuffix("?") ? self : self + "." }
 }
 
 extension ClusterOverview.PositionWithLag {

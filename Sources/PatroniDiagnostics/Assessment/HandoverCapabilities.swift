@@ -1,28 +1,48 @@
-// What clients would lose if the leader handed over to a candidate that is otherwise eligible.
+// What clients would lose if an otherwise eligible candidate were promoted.
 
+import PatroniClusterModel
 import PatroniSupport
+
+package enum HandoverLoss: Sendable, Hashable {
+    case failoverSlots(Set<String>)
+    case virtualIP
+
+    package func warning(for candidate: MemberName) -> Finding {
+        switch self {
+        case .failoverSlots(let slots):
+            Finding(
+                .notice,
+                """
+                "\(candidate)" does not report a usable copy of these failover slots, so its promotion would lose them: \
+                \(slots.sorted().joinedAsList("and"))
+                """,
+                hint: "Start their consumers and wait until the slots are synchronized, or choose another candidate.")
+        case .virtualIP:
+            Finding(
+                .notice,
+                """
+                "\(candidate)" does not report that it can serve the virtual IP, so clients could not connect to that \
+                address after its promotion
+                """, hint: "Run \"patronictl why\" to find the cause, or choose another candidate.")
+        }
+    }
+}
 
 /// The services that a member provides, or would provide as the leader, according to its response to `GET /why`.
 package struct HandoverCapabilities: Sendable, Hashable {
     /// The logical failover slots that are usable if the member is or becomes the primary.
-    package let failoverSlots: Set<String>
+    private let failoverSlots: Set<String>
     private let virtualIP: VirtualIPReport?
 
-    /// `why` is nil if the member does not respond or runs Patroni.
+    /// `why` is nil if the member does not respond.
     package init(why: JSON?) {
         failoverSlots = Set(why?["failover_slots"]?.array?.compactMap(\.string) ?? [])
         virtualIP = VirtualIPReport(why?["virtual_ip"])
     }
 
-    /// Whether a handover from this leader can lose anything.
-    package var isEmpty: Bool { failoverSlots.isEmpty && virtualIP == nil }
-
-    package func missingFailoverSlots(of leader: Self) -> Set<String> {
-        leader.failoverSlots.subtracting(failoverSlots)
-    }
-
-    package func canServeVirtualIP(of leader: Self) -> Bool {
-        guard let addresses = leader.virtualIP?.configured else { return true }
-        return virtualIP?.canHold(addresses) == true
+    package func losses(handingOverTo candidate: Self) -> [HandoverLoss] {
+        let slots = failoverSlots.subtracting(candidate.failoverSlots)
+        let keepsAddress = virtualIP.map { candidate.virtualIP?.canHold($0.configured) == true } ?? true
+        return (slots.isEmpty ? [] : [.failoverSlots(slots)]) + (keepsAddress ? [] : [.virtualIP])
     }
 }

@@ -232,7 +232,7 @@ extension Assessment {
             assessment.facts.cluster.unreadablePlanMessage.map { problem in
                 Headline(
                     .warning, assessment.healthySummary,
-                    "No replica can be promoted, because \(problem). See \"Unreadable plans\" in clones-and-restores.md."
+                    "No replica can be promoted, because \(problem). See \"Unreadable keys\" in cluster-operations.md."
                 )
             }
         },

@@ -51,7 +51,8 @@ extension Assessment {
     package var headline: Headline {
         for rule in Self.rules {
             if let headline = rule.evaluate(self) {
-                return addingBackupStatus(addingEtcdStatus(addingSiteWarnings(addingVirtualIPStatus(headline))))
+                let detailed = addingVirtualIPStatus(addingOperationStatus(headline))
+                return addingBackupStatus(addingEtcdStatus(addingSiteWarnings(detailed)))
             }
         }
         return Headline(.unknown, "Write status unknown.", "Run \"patronictl why\" for details.")
@@ -106,6 +107,21 @@ extension Assessment {
             },
         ] + leaderAvailabilityRules + writeAvailabilityRules
         + [HeadlineRule("restore") { $0.restoreHeadline }] + warningRules
+
+    /// Adds the operation that a command is running. Restores and upgrades have headlines of their own.
+    private func addingOperationStatus(_ plain: Headline) -> Headline {
+        let cluster = facts.cluster
+        guard cluster.plansInProgress.isEmpty, cluster.unreadablePlanKey == nil, let status = cluster.operationStatus
+        else { return plain }
+        var headline = plain
+        if cluster.hasUnreadableClaim, plain.level == .good {
+            headline.level = .warning
+            headline.advice = "\(status). See \"Unreadable keys\" in cluster-operations.md."
+        } else {
+            headline.details.insert(status.withFullStop, at: 0)
+        }
+        return headline
+    }
 
     // MARK: Helpers for the rules
 

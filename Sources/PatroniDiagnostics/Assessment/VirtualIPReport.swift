@@ -10,6 +10,10 @@ package struct VirtualIPServiceStatus: Sendable, Hashable {
     package var errors: [String]
     /// For each address, the MAC address of another host that also uses it.
     package var conflicts: [String: String]
+    /// Whether the interface of an address is down or has no carrier. ``errors`` has the details.
+    package var isLinkDown = false
+    /// A problem that does not keep the service from managing the addresses.
+    package var warning: String?
 
     package init(updatedAt: Moment, errors: [String] = [], conflicts: [String: String] = [:]) {
         (self.updatedAt, self.errors, self.conflicts) = (updatedAt, errors, conflicts)
@@ -21,14 +25,18 @@ package struct VirtualIPServiceStatus: Sendable, Hashable {
         self.init(
             updatedAt: Moment(nanoseconds: nanoseconds), errors: json["errors"]?.array?.compactMap(\.string) ?? [],
             conflicts: Dictionary(conflicts) { $1 })
+        (isLinkDown, warning) = (json["link_down"] == true, json["warning"]?.string)
     }
 
     package var json: JSONObject {
         let pairs = conflicts.sorted { $0.key < $1.key }.map { ($0.key, JSON.string($0.value)) }
-        return [
+        var fields: JSONObject = [
             "updated_at": .int(updatedAt.nanoseconds), "errors": .array(errors.map(JSON.string)),
             "conflicts": .object(JSONObject(pairs)),
         ]
+        if isLinkDown { fields["link_down"] = true }
+        fields["warning"] = warning.map(JSON.string)
+        return fields
     }
 }
 
@@ -57,6 +65,15 @@ package struct VirtualIPReport: Sendable, Hashable {
     /// Whether the node would serve clients on all of `addresses` if it became the leader.
     package func canHold(_ addresses: [String]) -> Bool {
         service?.errors.isEmpty == true && notListening.isEmpty && addresses.allSatisfy(configured.contains)
+    }
+
+    /// Why clients cannot reach this node through every configured address, or nil if they can.
+    package var outage: String? {
+        if let address = configured.first(where: { !assigned.contains($0) }) {
+            return "virtual IP \(address) is not assigned"
+        }
+        if service?.isLinkDown == true { return "the interface of the virtual IP is down or has no carrier" }
+        return notListening.first.map { "PostgreSQL does not listen on virtual IP \($0)" }
     }
 
     package var json: JSON {
@@ -133,7 +150,9 @@ package struct VirtualIPSummary: Sendable, Hashable {
         guard let service = report.service else {
             return ["The patroni-vip service is not running on \(name). Run \"systemctl enable --now patroni-vip\"."]
         }
-        return service.errors.map { "The patroni-vip service on \(name) reports: \($0)".withFullStop }
+        return (service.errors + [service.warning].compactMap(\.self)).map {
+            "The patroni-vip service on \(name) reports: \($0)".withFullStop
+        }
     }
 }
 

@@ -314,7 +314,7 @@ extension RuleState {
             slotsCopiedAt = now
             wasPostgresRunning = false
         case .majorUpgrade, .restore, .activateRestoredData:
-            if job != .majorUpgrade { cloneFailure = failureRecord }
+            cloneFailure = failureRecord
             wasPostgresRunning = false
             crashedAt = nil
             // After a failed upgrade or restore, the old database remains the primary.

@@ -52,7 +52,11 @@ package struct DCSRollbackDetector: Sendable, Hashable {
     private var assumesRollbackAtNextRead = false
 
     /// Creates a detector that continues from the state that a previous agent process has seen.
-    package init(lastSeen: LastSeenDCSState = LastSeenDCSState()) { self.lastSeen = lastSeen }
+    package init(lastSeen: LastSeenDCSState = LastSeenDCSState()) {
+        self.lastSeen = lastSeen
+        // The saved plans might be reconciled ones that no leader has written yet.
+        if lastSeen.plans != OperationPlans() { reconciledPlans = lastSeen.plans }
+    }
 
     /// A detector for a member whose saved state cannot be read. It cannot rule out a rollback, and so assumes one in which
     /// this member had every commit. Until a leader is confirmed, no member with less WAL is promoted.
@@ -134,7 +138,7 @@ package struct DCSRollbackDetector: Sendable, Hashable {
         lastSeen.configurationVersion = cluster.configuration?.version
         lastSeen.systemIdentifier = cluster.systemIdentifier
         // The last readable plans are kept, so that the leader writes them again if an unreadable key is deleted.
-        if cluster.unreadablePlanKey == nil { lastSeen.plans = OperationPlans(cluster) }
+        if cluster.unreadablePlanKey == nil { recordPlans(OperationPlans(cluster)) }
         // Discard the rollback if the system identifier has changed. A new cluster with the same name, for example
         // after `patronictl remove`, is unrelated to the former cluster.
         if let identifier = lastSeen.systemIdentifier, identifier != rollback?.systemIdentifier ?? identifier {
@@ -162,6 +166,16 @@ package struct DCSRollbackDetector: Sendable, Hashable {
     /// to an earlier DCS read can arrive after a write.
     package mutating func recordWrite(_ state: SyncState) {
         if !state.version.precedes(lastSeen.sync.version) { lastSeen.sync = state }
+    }
+
+    /// Records each plan unless a newer version of its key is already recorded.
+    package mutating func recordPlans(_ plans: OperationPlans) {
+        if !plans.versions.restore.precedes(lastSeen.plans.versions.restore) {
+            (lastSeen.plans.restore, lastSeen.plans.versions.restore) = (plans.restore, plans.versions.restore)
+        }
+        if !plans.versions.upgrade.precedes(lastSeen.plans.versions.upgrade) {
+            (lastSeen.plans.upgrade, lastSeen.plans.versions.upgrade) = (plans.upgrade, plans.versions.upgrade)
+        }
     }
 
     package mutating func recordSyncVersion(_ version: KeyVersion?) {

@@ -32,7 +32,7 @@ package struct LastSeenDCSState: Sendable, Hashable {
         object["leader"] = leader.map { .string($0.text) }
         object["restore"] = plans.restore.map { .string($0.storedText) }
         object["restore_version"] = plans.versions.restore.map { .string($0.text) }
-        object["upgrade"] = plans.upgrade.map { .string($0.json.text()) }
+        object["upgrade"] = plans.upgrade.map { .string($0.storedText) }
         object["upgrade_version"] = plans.versions.upgrade.map { .string($0.text) }
         return object.text()
     }

@@ -56,16 +56,18 @@ struct CycleLayer {
             config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
             jobs: state.jobs, leaseKeeper: leadership.leaseKeeper, heartbeats: leadership.heartbeats,
             board: status.statusBoard, publisher: status.publisher, checkpointer: services.checkpointer,
-            slotMaintenance: slotMaintenance, upgradeCleanup: services.upgradeCleanup,
-            restoreSupervisor: services.restoreSupervisor,
-            citusCoordinator: status.citusCoordinator, walReceiver: status.walReceiver,
+            slotMaintenance: slotMaintenance, upgradeFiles: services.upgradeFiles,
+            upgrades: operations.upgrades.supervisor, restores: operations.restores.supervisor,
+            claims: OperationClaimKeeper(cluster: state.cluster, lease: state.lease, dcs: ports.dcs, time: ports.time),
+            rollbackHandler: leadership.dcsRollbackHandler, citusCoordinator: status.citusCoordinator,
+            walReceiver: status.walReceiver,
             observations: leadership.observationBuilder, notifications: notifications, stateFiles: services.stateFiles,
             syncReplication: leadership.syncReplication, applier: services.configApplier, time: ports.time)
         haCycle = HACycle(
             config: state.config, postgres: state.postgres, ruleState: state.ruleState, jobs: state.jobs,
             jobRunner: services.jobRunner, fencing: leadership.fencing, suspension: leadership.suspension,
             cycleObserver: cycleObserver, facts: factFetcher, actions: actionExecutor, cycleReporter: cycleReporter,
-            cycleFinisher: cycleFinisher, upgradeCoordinator: operations.upgradeCoordinator, rules: ports.rules,
+            cycleFinisher: cycleFinisher, upgrades: operations.upgrades.supervisor, rules: ports.rules,
             observer: ports.observer, time: ports.time, log: ports.logger)
     }
 }

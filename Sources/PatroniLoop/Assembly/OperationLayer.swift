@@ -1,5 +1,6 @@
 // The components that execute jobs.
 
+import PatroniClusterModel
 import PatroniPorts
 
 struct OperationLayer {
@@ -9,8 +10,8 @@ struct OperationLayer {
     let switchover: SwitchoverCoordinator
     let demoter: Demoter
     let provisioner: DataProvisioner
-    let upgradeCoordinator: UpgradeCoordinator
-    let restoreCoordinator: RestoreCoordinator
+    let upgrades: ReplacementComponents<MajorUpgrade>
+    let restores: ReplacementComponents<ClusterRestore>
     let jobDispatcher: JobDispatcher
 
     init(ports: AgentPorts, state: StateLayer, status: StatusLayer, leadership: LeadershipLayer, services: ServiceLayer)
@@ -50,27 +51,45 @@ struct OperationLayer {
         provisioner = DataProvisioner(
             config: state.config, cluster: state.cluster, postgres: state.postgres,
             deletionCheck: services.deletionCheck, publisher: status.publisher,
-            upgradeActivator: services.upgradeActivator, upgradeCleanup: services.upgradeCleanup,
-            postmaster: ports.server.postmaster, bootstrapper: ports.server.bootstrapper, lostWAL: ports.server.lostWAL,
-            upgrader: ports.server.upgrader, monitor: ports.server.monitor, callbacks: ports.callbacks, time: ports.time
-        )
-        upgradeCoordinator = UpgradeCoordinator(
-            config: state.config, cluster: state.cluster, postgres: state.postgres, jobs: state.jobs,
-            lease: state.lease, upgradePlan: services.upgradePlan, upgradeActivator: services.upgradeActivator,
-            lifecycle: postgresLifecycle, checkpointer: services.checkpointer, citusWorker: status.citusWorker,
-            dcs: ports.dcs,
-            upgrader: ports.server.upgrader, postmaster: ports.server.postmaster, monitor: ports.server.monitor,
-            time: ports.time, log: ports.logger)
-        restoreCoordinator = RestoreCoordinator(
-            config: state.config, cluster: state.cluster, postgres: state.postgres, lease: state.lease,
-            plans: services.restorePlan, lifecycle: postgresLifecycle, checkpointer: services.checkpointer,
-            syncReplication: leadership.syncReplication, deletionCheck: services.deletionCheck,
-            postmaster: ports.server.postmaster, bootstrapper: ports.server.bootstrapper,
-            restorer: ports.server.restorer, time: ports.time)
+            upgradeFiles: services.upgradeFiles, postmaster: ports.server.postmaster,
+            bootstrapper: ports.server.bootstrapper, lostWAL: ports.server.lostWAL, callbacks: ports.callbacks,
+            time: ports.time)
+        upgrades = ReplacementComponents(
+            ports.server.upgrader, plans: services.upgradePlan, lifecycle: postgresLifecycle, provisioner: provisioner,
+            ports: ports, state: state, leadership: leadership, services: services)
+        restores = ReplacementComponents(
+            ports.server.restorer, plans: services.restorePlan, lifecycle: postgresLifecycle, provisioner: provisioner,
+            ports: ports, state: state, leadership: leadership, services: services)
         jobDispatcher = JobDispatcher(
             jobRunner: services.jobRunner, lifecycle: postgresLifecycle, promoter: promoter, demoter: demoter,
-            switchover: switchover, provisioner: provisioner, divergence: divergenceResolver,
-            upgradeCoordinator: upgradeCoordinator,
-            restoreCoordinator: restoreCoordinator)
+            switchover: switchover, provisioner: provisioner, divergence: divergenceResolver, upgrades: upgrades,
+            restores: restores)
+    }
+}
+
+/// The components that execute one kind of plan.
+struct ReplacementComponents<Plan: ReplacementPlan> {
+    let activator: DataActivator<Plan>
+    let coordinator: ReplacementCoordinator<Plan>
+    let supervisor: ReplacementSupervisor<Plan>
+
+    init(
+        _ replacer: some DataReplacing<Plan>, plans: ReplacementPlanClient<Plan>, lifecycle: PostgresLifecycle,
+        provisioner: DataProvisioner, ports: AgentPorts, state: StateLayer, leadership: LeadershipLayer,
+        services: ServiceLayer
+    ) {
+        activator = DataActivator(
+            cluster: state.cluster, postgres: state.postgres, plans: plans, applier: services.configApplier,
+            stateFiles: services.stateFiles, syncReplication: leadership.syncReplication,
+            deletionCheck: services.deletionCheck, upgradeFiles: services.upgradeFiles, provisioner: provisioner,
+            replacer: replacer)
+        coordinator = ReplacementCoordinator(
+            config: state.config, postgres: state.postgres, jobs: state.jobs, requests: state.requests, plans: plans,
+            checks: services.replacementChecks, activator: activator, lifecycle: lifecycle,
+            checkpointer: services.checkpointer, replacer: replacer, postmaster: ports.server.postmaster,
+            time: ports.time)
+        supervisor = ReplacementSupervisor(
+            config: state.config, cluster: state.cluster, postgres: state.postgres, jobs: state.jobs,
+            lease: state.lease, plans: plans, coordinator: coordinator, replacer: replacer, log: ports.logger)
     }
 }

@@ -1,5 +1,6 @@
 // The components that both the jobs and the HA cycle use.
 
+import PatroniClusterModel
 import PatroniPorts
 
 struct ServiceLayer {
@@ -11,11 +12,10 @@ struct ServiceLayer {
     let shutdown: ShutdownCoordinator
     let checkpointer: Checkpointer
     let deletionCheck: DataDeletionCheck
-    let upgradePlan: UpgradePlanClient
-    let upgradeActivator: UpgradeActivator
-    let upgradeCleanup: UpgradeCleanup
-    let restorePlan: RestorePlanClient
-    let restoreSupervisor: RestoreSupervisor
+    let upgradePlan: ReplacementPlanClient<MajorUpgrade>
+    let restorePlan: ReplacementPlanClient<ClusterRestore>
+    let upgradeFiles: UpgradeFiles
+    let replacementChecks: ReplacementChecks
 
     init(ports: AgentPorts, state: StateLayer, status: StatusLayer, leadership: LeadershipLayer) {
         configApplier = ConfigurationApplier(
@@ -52,21 +52,17 @@ struct ServiceLayer {
         deletionCheck = DataDeletionCheck(
             config: state.config, lease: state.lease, dcs: ports.dcs, monitor: ports.server.monitor,
             restorer: ports.server.restorer, time: ports.time)
-        upgradePlan = UpgradePlanClient(
+        upgradePlan = ReplacementPlanClient(
             config: state.config, cluster: state.cluster, lease: state.lease, dcs: ports.dcs, time: ports.time,
             log: ports.logger)
-        upgradeActivator = UpgradeActivator(
-            cluster: state.cluster, lease: state.lease, applier: configApplier, stateFiles: stateFiles, dcs: ports.dcs,
-            upgrader: ports.server.upgrader, time: ports.time)
-        upgradeCleanup = UpgradeCleanup(
-            cluster: state.cluster, postgres: state.postgres, jobs: state.jobs, lease: state.lease,
-            upgradePlan: upgradePlan, upgrader: ports.server.upgrader, time: ports.time, log: ports.logger)
-        restorePlan = RestorePlanClient(
+        restorePlan = ReplacementPlanClient(
             config: state.config, cluster: state.cluster, lease: state.lease, dcs: ports.dcs, time: ports.time,
             log: ports.logger)
-        restoreSupervisor = RestoreSupervisor(
-            config: state.config, cluster: state.cluster, postgres: state.postgres, jobs: state.jobs,
-            lease: state.lease, requests: state.requests, plans: restorePlan, restorer: ports.server.restorer,
-            time: ports.time, log: ports.logger)
+        upgradeFiles = UpgradeFiles(
+            cluster: state.cluster, postgres: state.postgres, applier: configApplier, upgrader: ports.server.upgrader,
+            monitor: ports.server.monitor, time: ports.time)
+        replacementChecks = ReplacementChecks(
+            config: state.config, cluster: state.cluster, restorePlan: restorePlan, upgrader: ports.server.upgrader,
+            restorer: ports.server.restorer, time: ports.time)
     }
 }

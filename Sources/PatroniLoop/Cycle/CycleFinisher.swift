@@ -21,8 +21,11 @@ final class CycleFinisher {
     private let publisher: StatusPublisher
     private let checkpointer: Checkpointer
     private let slotMaintenance: SlotMaintenance
-    private let upgradeCleanup: UpgradeCleanup
-    private let restoreSupervisor: RestoreSupervisor
+    private let upgradeFiles: UpgradeFiles
+    private let upgrades: ReplacementSupervisor<MajorUpgrade>
+    private let restores: ReplacementSupervisor<ClusterRestore>
+    private let claims: OperationClaimKeeper
+    private let rollbackHandler: DCSRollbackHandler
     private let citusCoordinator: CitusCoordinator
     private let walReceiver: WALReceiverMonitor
     private let observations: ObservationBuilder
@@ -36,7 +39,9 @@ final class CycleFinisher {
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
         jobs: JobStatus, leaseKeeper: LeaseKeeper, heartbeats: HeartbeatService, board: StatusBoard,
         publisher: StatusPublisher, checkpointer: Checkpointer, slotMaintenance: SlotMaintenance,
-        upgradeCleanup: UpgradeCleanup, restoreSupervisor: RestoreSupervisor, citusCoordinator: CitusCoordinator,
+        upgradeFiles: UpgradeFiles, upgrades: ReplacementSupervisor<MajorUpgrade>,
+        restores: ReplacementSupervisor<ClusterRestore>, claims: OperationClaimKeeper,
+        rollbackHandler: DCSRollbackHandler, citusCoordinator: CitusCoordinator,
         walReceiver: WALReceiverMonitor,
         observations: ObservationBuilder, notifications: NotificationService, stateFiles: StateFiles,
         syncReplication: SyncReplicationManager, applier: ConfigurationApplier, time: any TimeSource
@@ -52,8 +57,11 @@ final class CycleFinisher {
         self.publisher = publisher
         self.checkpointer = checkpointer
         self.slotMaintenance = slotMaintenance
-        self.upgradeCleanup = upgradeCleanup
-        self.restoreSupervisor = restoreSupervisor
+        self.upgradeFiles = upgradeFiles
+        self.upgrades = upgrades
+        self.restores = restores
+        self.claims = claims
+        self.rollbackHandler = rollbackHandler
         self.citusCoordinator = citusCoordinator
         self.walReceiver = walReceiver
         self.observations = observations
@@ -81,8 +89,11 @@ final class CycleFinisher {
         // (HA-043).
         if cluster.current != nil, cycle.facts.failsafeResponses == nil { await publisher.publishToDCS() }
         slotMaintenance.reconcile()
-        upgradeCleanup.startDueCleanupInBackground()
-        restoreSupervisor.startDueWorkInBackground()
+        upgradeFiles.deleteRedundantDataInBackground()
+        rollbackHandler.rewritePlansInBackground()
+        upgrades.startDueWorkInBackground()
+        restores.startDueWorkInBackground()
+        claims.reconcileInBackground()
         citusCoordinator.reconcileNodes()
         walReceiver.wakeIfStalled()
         walReceiver.diagnoseIfStalled(upstream: observations.desiredUpstream())

@@ -28,7 +28,7 @@ final class HACycle {
     private let actions: ActionExecutor
     private let cycleReporter: CycleReporter
     private let cycleFinisher: CycleFinisher
-    private let upgradeCoordinator: UpgradeCoordinator
+    private let upgrades: ReplacementSupervisor<MajorUpgrade>
     private let rules: [RuleTable]
     private let observer: (any AgentObserver)?
     private let time: any TimeSource
@@ -38,7 +38,7 @@ final class HACycle {
         config: ActiveConfiguration, postgres: PostgresStateCache, ruleState: RuleStateHolder, jobs: JobStatus,
         jobRunner: JobRunner, fencing: FencingController, suspension: SuspensionController,
         cycleObserver: CycleObserver, facts: FactFetcher, actions: ActionExecutor, cycleReporter: CycleReporter,
-        cycleFinisher: CycleFinisher, upgradeCoordinator: UpgradeCoordinator, rules: [RuleTable],
+        cycleFinisher: CycleFinisher, upgrades: ReplacementSupervisor<MajorUpgrade>, rules: [RuleTable],
         observer: (any AgentObserver)?, time: any TimeSource, log: Logger
     ) {
         self.config = config
@@ -53,7 +53,7 @@ final class HACycle {
         self.actions = actions
         self.cycleReporter = cycleReporter
         self.cycleFinisher = cycleFinisher
-        self.upgradeCoordinator = upgradeCoordinator
+        self.upgrades = upgrades
         self.rules = rules
         self.observer = observer
         self.time = time
@@ -68,7 +68,7 @@ final class HACycle {
         jobRunner.collectFinishedJob()
         fencing.reportFencing()
         let observation = await cycleObserver.observe()
-        if await upgradeCoordinator.resolveInterruptedUpgrade() { return .completed(rerunAfter: .zero) }
+        if await upgrades.resolveConvertedData() { return .completed(rerunAfter: .zero) }
         ruleState.adjustHangTimer(
             cycleStart: observation.now, wasSuspended: suspension.wasSuspended(since: postgres.observedAt),
             ttl: settings.ttl)

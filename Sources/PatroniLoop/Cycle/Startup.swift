@@ -33,7 +33,7 @@ final class Startup {
     private let dcs: any DCSClient
     private let peers: any PeerClient
     private let upgrader: any MajorUpgrading
-    private let restorer: (any ClusterRestoring)?
+    private let restorer: any ClusterRestoring
     private let time: any TimeSource
     private let log: Logger
 
@@ -42,7 +42,7 @@ final class Startup {
         leaseKeeper: LeaseKeeper, leaseFile: LeaseFile, failsafe: FailsafeMembership, seals: SealKeeper,
         stateFiles: StateFiles, postgresObserver: PostgresObserver, flightRecord: FlightRecordKeeper,
         lostWALReporter: LostWALReporter, instance: AgentInstance, dcs: any DCSClient, peers: any PeerClient,
-        upgrader: any MajorUpgrading, restorer: (any ClusterRestoring)?, time: any TimeSource, log: Logger
+        upgrader: any MajorUpgrading, restorer: any ClusterRestoring, time: any TimeSource, log: Logger
     ) {
         self.config = config
         self.postgres = postgres
@@ -102,9 +102,9 @@ final class Startup {
     /// Loads the state that previous agent processes have left on disk.
     func restoreState(isolation: isolated any Actor = #isolation) async throws(StartFailure) {
         flightRecord.record(.agentStarted(version: PatroniVersion.text))
-        do throws(JobFailure) { try await restorer?.completeInterruptedActivation() } catch { log.error("\(error)") }
+        await restorer.recoverAfterAgentExit()
         try await loadFailoverState()
-        await upgrader.recoverInterruptedUpgrade()
+        await upgrader.recoverAfterAgentExit()
         if await stateFiles.loadOtherMembersMarker() { leaseKeeper.record(.clusterHasHadOtherMembers) }
         flightRecord.loadInBackground()
         lostWALReporter.loadInBackground()

@@ -8,6 +8,9 @@ import PatroniPorts
 import PatroniSupport
 
 final class DCSRollbackHandler {
+    /// The reconciled plans that this agent is writing, or has found in the DCS.
+    private var rewrittenPlans: OperationPlans?
+
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
     private let postgres: PostgresStateCache
@@ -57,31 +60,53 @@ final class DCSRollbackHandler {
         cluster.recordRollback(to: restored, at: now, ttl: settings.ttl, reclaimDeadline: deadline)
         duplicates.recordDCSRollback()
         syncPlanner.reset()
+        rewrittenPlans = nil
         if deadline != nil { takeoverLists.revert(to: restored, requestedAt: start) }
     }
 
-    /// Replaces the plans that came from a backup with the reconciled ones. Only the leader calls this method.
+    /// Completes the rewrite if the leader at the time of the rollback has failed before it. It is called at the end
+    /// of every cycle.
+    func rewritePlansInBackground(isolation: isolated any Actor = #isolation) {
+        guard lease.isValid, cluster.current != nil, cluster.rollbackDetector.rollback == nil,
+            let plans = cluster.rollbackDetector.reconciledPlans, plans != rewrittenPlans
+        else { return }
+        rewrittenPlans = plans
+        Task {
+            _ = isolation
+            if await !rewritePlans().isWritten { rewrittenPlans = nil }
+        }
+    }
+
+    /// Replaces the plans that came from a backup with the reconciled ones. Directly after a rollback, it also cancels the
+    /// claim of a command that has not committed. Only the leader calls this method.
     func rewritePlans(isolation: isolated any Actor = #isolation) async -> WriteOutcome {
-        guard let plans = cluster.rollbackDetector.reconciledPlans else { return .written(nil) }
+        let (plans, cancelsClaim) = (cluster.rollbackDetector.reconciledPlans, cluster.rollbackDetector.rollback != nil)
+        guard plans != nil || cluster.current?.claim?.isHeldByCommand == true else { return .written(nil) }
         let stored: Cluster
         do throws(DCSError) { stored = try await dcs.readLatestCluster(by: lease.dcsRequestDeadline()) } catch {
             return .unknown(error)
         }
-        let desired = plans.applied(to: stored)
-        if let plan = desired.restore, plan != stored.restore {
-            let outcome = await dcs.writeRestore(plan, over: stored.restore, by: lease.dcsRequestDeadline())
-            guard outcome.isWritten else { return outcome }
-            log.warning("corrected the restore to \(plan.request) in the restored DCS: \(plan.statusMessage)")
+        let desired = plans?.applied(to: stored) ?? stored
+        for plan in desired.currentPlans {
+            if case let outcome = await rewrite(plan, in: stored), !outcome.isWritten { return outcome }
         }
-        if let plan = desired.upgrade, plan != stored.upgrade {
-            let outcome = await dcs.writeUpgrade(plan, over: stored.upgrade, by: lease.dcsRequestDeadline())
+        if cancelsClaim, let claim = stored.claim, claim.isHeldByCommand, claim.phase == .preparing {
+            let cancelled = claim.updated { ($0.phase, $0.progress) = (.cancelled, "the DCS has lost changes") }
+            let outcome = await dcs.write(cancelled, over: claim, by: lease.dcsRequestDeadline())
             guard outcome.isWritten else { return outcome }
-            log.warning("corrected the major upgrade in the restored DCS: \(plan.statusMessage)")
         }
         guard let identifier = desired.systemIdentifier, identifier != stored.initialize.systemIdentifier else {
             return .written(nil)
         }
         return await dcs.writeInitialize(identifier, by: lease.dcsRequestDeadline())
+    }
+
+    private func rewrite<Plan: ReplacementPlan>(_ plan: Plan, in stored: Cluster) async -> WriteOutcome {
+        guard plan != Plan.stored(in: stored) else { return .written(nil) }
+        let outcome = await dcs.write(plan, over: Plan.stored(in: stored), by: lease.dcsRequestDeadline())
+        if outcome.isWritten { log.warning("corrected the \(plan.title) in the restored DCS: \(plan.statusMessage)") }
+        cluster.recordWrite(plan, outcome)
+        return outcome
     }
 
     /// Changes the result of a lock renewal from `lostTo` to `unknown` if the DCS has lost changes. The lease then

@@ -12,12 +12,12 @@ final class DataDeletionCheck {
     private let lease: LeaseStatus
     private let dcs: any DCSClient
     private let monitor: any ServerMonitoring
-    private let restorer: (any ClusterRestoring)?
+    private let restorer: any ClusterRestoring
     private let time: any TimeSource
 
     init(
         config: ActiveConfiguration, lease: LeaseStatus, dcs: any DCSClient, monitor: any ServerMonitoring,
-        restorer: (any ClusterRestoring)?,
+        restorer: any ClusterRestoring,
         time: any TimeSource
     ) {
         self.config = config
@@ -40,7 +40,7 @@ final class DataDeletionCheck {
     /// Like ``reasonToKeepData(cloningFrom:)``, for a clone that is written in place instead of being staged.
     func reasonNotToReinitialize(from source: CloneSource) async -> String? {
         if config.local.postgres.replicaCreationMethods == ["basebackup"],
-            await restorer?.hasPreviousTablespaceFiles() == true
+            await restorer.hasPreviousTablespaceFiles()
         {
             return """
                 not removing the data directory: a base backup requires empty tablespace directories, but they contain \

@@ -13,21 +13,18 @@ final class DataProvisioner {
     private let postgres: PostgresStateCache
     private let deletionCheck: DataDeletionCheck
     private let publisher: StatusPublisher
-    private let upgradeActivator: UpgradeActivator
-    private let upgradeCleanup: UpgradeCleanup
+    private let upgradeFiles: UpgradeFiles
     private let postmaster: any PostmasterControl
     private let bootstrapper: any Bootstrapping
     private let lostWAL: any LostWALKeeping
-    private let upgrader: any MajorUpgrading
-    private let monitor: any ServerMonitoring
     private let callbacks: any RoleCallbacks
     private let time: any TimeSource
 
     init(
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache,
-        deletionCheck: DataDeletionCheck, publisher: StatusPublisher, upgradeActivator: UpgradeActivator,
-        upgradeCleanup: UpgradeCleanup, postmaster: any PostmasterControl, bootstrapper: any Bootstrapping,
-        lostWAL: any LostWALKeeping, upgrader: any MajorUpgrading, monitor: any ServerMonitoring,
+        deletionCheck: DataDeletionCheck, publisher: StatusPublisher, upgradeFiles: UpgradeFiles,
+        postmaster: any PostmasterControl, bootstrapper: any Bootstrapping,
+        lostWAL: any LostWALKeeping,
         callbacks: any RoleCallbacks, time: any TimeSource
     ) {
         self.config = config
@@ -35,13 +32,10 @@ final class DataProvisioner {
         self.postgres = postgres
         self.deletionCheck = deletionCheck
         self.publisher = publisher
-        self.upgradeActivator = upgradeActivator
-        self.upgradeCleanup = upgradeCleanup
+        self.upgradeFiles = upgradeFiles
         self.postmaster = postmaster
         self.bootstrapper = bootstrapper
         self.lostWAL = lostWAL
-        self.upgrader = upgrader
-        self.monitor = monitor
         self.callbacks = callbacks
         self.time = time
     }
@@ -63,7 +57,7 @@ final class DataProvisioner {
     }
 
     func clone(from source: CloneSource, isolation: isolated any Actor = #isolation) async throws(JobFailure) {
-        try await upgradeActivator.switchBinariesIfUpgraded()
+        try await upgradeFiles.switchBinariesIfUpgraded()
         switch source {
         case .backup: try await bootstrapper.clone(from: nil)
         case .remote: try await bootstrapper.clone(from: try settings.requireRemoteSource())
@@ -84,14 +78,22 @@ final class DataProvisioner {
     {
         let leader = try cluster.requireMember(name)
         try await deleteData(beforeCloningFrom: .leader(leader.name))
-        try await upgradeActivator.switchBinariesIfUpgraded()
+        try await upgradeFiles.switchBinariesIfUpgraded()
+        try await bootstrapper.cloneByBaseBackup(of: leader)
+    }
+
+    /// Deletes the data of a stopped server, and takes a base backup. The caller has verified that the data is expendable.
+    func overwrite(withBaseBackupOf leader: Member, isolation: isolated any Actor = #isolation) async throws(JobFailure)
+    {
+        try await bootstrapper.removeDataDirectory()
+        try await upgradeFiles.switchBinariesIfUpgraded()
         try await bootstrapper.cloneByBaseBackup(of: leader)
     }
 
     /// Stops PostgreSQL and deletes the data directory, after verifying that the clone source is available. A server
     /// that does not stop in time is killed (HA-412).
     private func deleteData(beforeCloningFrom source: CloneSource) async throws(JobFailure) {
-        _ = try await upgradeActivator.findUpgradedBinaries()
+        _ = try await upgradeFiles.findUpgradedBinaries()
         await publisher.beginSyncStandbyOptOut()
         defer { publisher.endSyncStandbyOptOut() }
         if let reason = await deletionCheck.reasonNotToReinitialize(from: source) { throw JobFailure(reason) }
@@ -103,47 +105,9 @@ final class DataProvisioner {
         try await bootstrapper.removeDataDirectory()
     }
 
-    private func stopReplica() async throws(JobFailure) {
+    func stopReplica() async throws(JobFailure) {
         let wasRunning = postgres.status.hasPostmaster
         try await postmaster.stop(.immediate, by: now + settings.retryTimeout)
         if wasRunning { await callbacks.didStop(as: .replica) }
-    }
-
-    // MARK: After a major upgrade
-
-    /// Whether the data directory contains the cluster from before a major upgrade.
-    var hasPreUpgradeData: Bool {
-        guard let plan = cluster.lastWithLeader?.upgrade, case .initialized(let control) = postgres.latest.directory
-        else {
-            return false
-        }
-        return plan.memberTask(systemIdentifier: control.systemIdentifier, isLeader: false) == .reinitialize
-    }
-
-    /// Replaces this member's pre-upgrade data with a clone of the upgraded cluster. The old data is normally kept
-    /// until the clone is complete. If it has to be deleted first, either `allowsDeletion` must be true or the upgraded
-    /// cluster must have an up-to-date replica.
-    func replacePreUpgradeData(allowsDeletion: Bool, isolation: isolated any Actor = #isolation)
-        async throws(JobFailure)
-    {
-        guard let state = cluster.current, let plan = state.upgrade, let leader = state.leaderMember else {
-            throw JobFailure("the cluster has no leader")
-        }
-        if let reason = await deletionCheck.reasonToKeepData(cloningFrom: .leader(leader.name)) {
-            throw JobFailure(reason)
-        }
-        var deletion: OldDataDeletion = allowsDeletion ? .requestedByOperator : .forbidden
-        for replica in upgradeCleanup.upToDateReplicas(in: state) where deletion == .forbidden {
-            // Contact the replica, because its member key remains in the DCS for a while after it has failed.
-            if await monitor.isReachable(replica, by: now + Timeouts.query) { deletion = .allowedIfRedundant }
-        }
-        try await stopReplica()
-        switch try await upgrader.cloneUpgradedCluster(from: leader, plan, deletion: deletion) {
-        case .staged: try await upgradeActivator.activate()
-        case .needsEmptyDirectory:
-            try await bootstrapper.removeDataDirectory()
-            try await upgradeActivator.switchBinariesIfUpgraded()
-            try await bootstrapper.cloneByBaseBackup(of: leader)
-        }
     }
 }

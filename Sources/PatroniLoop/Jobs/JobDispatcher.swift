@@ -1,5 +1,6 @@
 // Maps each kind of job to the component that executes it.
 
+import PatroniClusterModel
 import PatroniHA
 import PatroniPlatform
 import PatroniPorts
@@ -12,14 +13,14 @@ final class JobDispatcher {
     private let switchover: SwitchoverCoordinator
     private let provisioner: DataProvisioner
     private let divergence: DivergenceResolver
-    private let upgradeCoordinator: UpgradeCoordinator
-    private let restoreCoordinator: RestoreCoordinator
+    private let upgrades: ReplacementComponents<MajorUpgrade>
+    private let restores: ReplacementComponents<ClusterRestore>
 
     init(
         jobRunner: JobRunner, lifecycle: PostgresLifecycle, promoter: Promoter, demoter: Demoter,
         switchover: SwitchoverCoordinator, provisioner: DataProvisioner, divergence: DivergenceResolver,
-        upgradeCoordinator: UpgradeCoordinator,
-        restoreCoordinator: RestoreCoordinator
+        upgrades: ReplacementComponents<MajorUpgrade>,
+        restores: ReplacementComponents<ClusterRestore>
     ) {
         self.jobRunner = jobRunner
         self.lifecycle = lifecycle
@@ -28,8 +29,8 @@ final class JobDispatcher {
         self.switchover = switchover
         self.provisioner = provisioner
         self.divergence = divergence
-        self.upgradeCoordinator = upgradeCoordinator
-        self.restoreCoordinator = restoreCoordinator
+        self.upgrades = upgrades
+        self.restores = restores
     }
 
     /// Starts a job. Returns its future outcome, or nil if another job is current. `allowsDataDeletion` is true if an operator has
@@ -56,19 +57,19 @@ final class JobDispatcher {
             case .bootstrap: try await provisioner.bootstrap()
             case .bootstrapStandbyLeader: try await provisioner.bootstrapStandbyLeader()
             case .clone(let source): try await provisioner.clone(from: source)
-            case .reinitialize where provisioner.hasPreUpgradeData,
-                .reinitializeFromLeader where provisioner.hasPreUpgradeData:
-                try await provisioner.replacePreUpgradeData(allowsDeletion: allowsDataDeletion)
-            case .reinitialize where restoreCoordinator.hasPreviousData,
-                .reinitializeFromLeader where restoreCoordinator.hasPreviousData:
-                try await restoreCoordinator.replacePreviousData(allowsDeletion: allowsDataDeletion)
+            case .reinitialize where upgrades.activator.hasReplacedData,
+                .reinitializeFromLeader where upgrades.activator.hasReplacedData:
+                try await upgrades.activator.rebuildReplica(allowsDeletion: allowsDataDeletion)
+            case .reinitialize where restores.activator.hasReplacedData,
+                .reinitializeFromLeader where restores.activator.hasReplacedData:
+                try await restores.activator.rebuildReplica(allowsDeletion: allowsDataDeletion)
             case .reinitialize(let source): try await provisioner.reinitialize(from: source)
             case .reinitializeFromLeader(let leader): try await provisioner.reinitialize(fromLeader: leader)
             case .checkDivergence(let source): return .divergenceChecked(try await divergence.check(against: source))
             case .rewind(let source): return try await divergence.rewind(from: source)
-            case .majorUpgrade: try await upgradeCoordinator.upgrade()
-            case .restore: try await restoreCoordinator.switchToRestoredData()
-            case .activateRestoredData: try await restoreCoordinator.activateRestoredData()
+            case .majorUpgrade: try await upgrades.coordinator.run(.switching)
+            case .restore: try await restores.coordinator.run(.switching)
+            case .activateRestoredData: try await restores.coordinator.run(.activating)
             }
             return .succeeded
         } catch {

@@ -25,8 +25,8 @@ final class Promoter {
     private let heartbeats: HeartbeatService
     private let syncReplication: SyncReplicationManager
     private let syncPlanner: SyncPlanner
-    private let upgradePlan: UpgradePlanClient
-    private let restorePlan: RestorePlanClient
+    private let upgradePlan: ReplacementPlanClient<MajorUpgrade>
+    private let restorePlan: ReplacementPlanClient<ClusterRestore>
     private let citusWorker: CitusWorker
     private let flightRecord: FlightRecordKeeper
     private let dcs: any DCSClient
@@ -41,7 +41,8 @@ final class Promoter {
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
         jobs: JobStatus, lease: LeaseStatus, leaseKeeper: LeaseKeeper, takeoverLists: TakeoverLists,
         heartbeats: HeartbeatService, syncReplication: SyncReplicationManager, syncPlanner: SyncPlanner,
-        upgradePlan: UpgradePlanClient, restorePlan: RestorePlanClient, citusWorker: CitusWorker,
+        upgradePlan: ReplacementPlanClient<MajorUpgrade>, restorePlan: ReplacementPlanClient<ClusterRestore>,
+        citusWorker: CitusWorker,
         flightRecord: FlightRecordKeeper,
         dcs: any DCSClient, postmaster: any PostmasterControl, replication: any ReplicationControl,
         leaseGuard: any LeaseGuard, callbacks: any RoleCallbacks, time: any TimeSource, log: Logger
@@ -219,14 +220,16 @@ final class Promoter {
     /// Reserves the next timeline ID in the DCS. If the DCS rejects the reservation because it is based on a stale
     /// read, the method reads the DCS again and retries.
     private func reserveNextTimelineID() async -> Promotion.Event {
-        if let obstacle = await upgradePlan.takeOverPendingUpgrade() { return .timelineIDNotReserved(obstacle) }
         var state = cluster.current
         for _ in 0..<3 {
             let claim = TimelineIDReservation(
                 currentTimeline: postgres.status.running?.timeline ?? Timeline(1), in: state,
                 wasStandbyCluster: ruleState.role == .standbyLeader)
-            // A restore reserves its timeline before it commits. If `state` does not show the restore, the reservation
-            // below therefore conflicts.
+            // A plan reserves its timeline before it commits. If `state` does not show the plan, the reservation below
+            // therefore conflicts.
+            if let obstacle = await upgradePlan.promotionObstacle(for: postgres.latest.directory, in: state) {
+                return .timelineIDNotReserved(obstacle)
+            }
             if let obstacle = await restorePlan.promotionObstacle(for: postgres.latest.directory, in: state) {
                 return .timelineIDNotReserved(obstacle)
             }

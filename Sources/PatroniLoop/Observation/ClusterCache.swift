@@ -72,6 +72,12 @@ final class ClusterCache {
         rollbackDetector.recordClaimedTimeline(timeline)
     }
 
+    func recordWrite<Plan: ReplacementPlan>(_ plan: Plan, _ outcome: WriteOutcome) {
+        guard case .written(let version?) = outcome else { return }
+        let written = Cluster(keys: [Plan.key: StoredKey(value: plan.storedText, version: version)])
+        rollbackDetector.recordPlans(OperationPlans(written))
+    }
+
     func recordWrite(_ successors: TakeoverList) {
         current?.successors = successors
         rollbackDetector.recordWrite(successors)

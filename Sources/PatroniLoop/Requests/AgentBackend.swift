@@ -97,11 +97,11 @@ package struct AgentBackend: APIBackend {
         return await agent.reinitialize(force: force, fromLeader: fromLeader)
     }
 
-    package func checkUpgrade(_ request: UpgradeRequest) async -> UpgradeReport {
+    package func checkUpgrade(_ request: UpgradeRequest) async -> PrecheckReport {
         await agent.rehearseUpgrade(request)
     }
 
-    package func respond(to request: MemberRestoreRequest) async -> RestoreReport { await agent.respond(to: request) }
+    package func respond(to request: MemberRestoreRequest) async -> PrecheckReport { await agent.respond(to: request) }
 
     package func handle(_ notice: CitusWorkerNotification) async { await agent.handleCitusNotice(notice) }
     package func startFailoverDrill() async -> String? { await agent.startDrill() }

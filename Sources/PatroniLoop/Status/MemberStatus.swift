@@ -30,7 +30,6 @@ final class MemberStatus {
         switch jobs.current?.job {
         case .bootstrap: bootstrapState
         case .clone, .reinitialize, .reinitializeFromLeader, .bootstrapStandbyLeader: .creatingReplica
-        case .majorUpgrade where cluster.current?.upgrade?.step == .prepare: serverState
         case .restart, .copySlots, .majorUpgrade, .restore, .activateRestoredData: .restarting
         case .demote: .stopping
         case .start: .starting

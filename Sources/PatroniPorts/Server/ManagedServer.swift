@@ -19,14 +19,13 @@ package struct ManagedServer: Sendable {
     package var archiver: any WALArchiving
     package var lostWAL: any LostWALKeeping
     package var upgrader: any MajorUpgrading
-    /// Nil if the server cannot be restored from a backup repository, as in the simulator.
-    package var restorer: (any ClusterRestoring)?
+    package var restorer: any ClusterRestoring
 
     package init(
         monitor: any ServerMonitoring, postmaster: any PostmasterControl, configuration: any ServerConfiguring,
         replication: any ReplicationControl, synchronousCommit: any SynchronousCommitControl, slots: any SlotManaging,
         rewinder: any Rewinding, bootstrapper: any Bootstrapping, archiver: any WALArchiving,
-        lostWAL: any LostWALKeeping, upgrader: any MajorUpgrading, restorer: (any ClusterRestoring)? = nil
+        lostWAL: any LostWALKeeping, upgrader: any MajorUpgrading, restorer: any ClusterRestoring
     ) {
         self.monitor = monitor
         self.postmaster = postmaster
@@ -42,15 +41,15 @@ package struct ManagedServer: Sendable {
         self.restorer = restorer
     }
 
-    /// Uses one value, such as a simulated server, for every capability.
-    package init(_ server: some AllServerCapabilities) {
+    /// Uses one value, such as a simulated server, for every capability other than the replacement of its data.
+    package init(_ server: some AllServerCapabilities, upgrader: any MajorUpgrading, restorer: any ClusterRestoring) {
         self.init(
             monitor: server, postmaster: server, configuration: server, replication: server, synchronousCommit: server,
-            slots: server, rewinder: server, bootstrapper: server, archiver: server, lostWAL: server, upgrader: server)
+            slots: server, rewinder: server, bootstrapper: server, archiver: server, lostWAL: server,
+            upgrader: upgrader, restorer: restorer)
     }
 }
 
-/// A type that implements every port of ``ManagedServer``.
+/// A type that implements the ports of ``ManagedServer`` that do not replace its data.
 package typealias AllServerCapabilities = ServerMonitoring & PostmasterControl & ServerConfiguring & ReplicationControl
     & SynchronousCommitControl & SlotManaging & Rewinding & Bootstrapping & WALArchiving & LostWALKeeping
-    & MajorUpgrading

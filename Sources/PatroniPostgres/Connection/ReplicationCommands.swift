@@ -9,7 +9,7 @@ package struct SystemIdentity: Sendable, Hashable {
     var systemIdentifier: SystemIdentifier
     /// The timeline that a primary is writing or a replica is replaying.
     package var timeline: Timeline
-    var lsn: LSN
+    package var lsn: LSN
 }
 
 /// Runs commands on short-lived replication connections, so that they occupy a WAL sender only briefly.

@@ -16,7 +16,7 @@ package struct LocalDatabase: Sendable {
     @PostgresActor
     package init(
         _ base: BaseComponents, lostWAL: some LostWALKeeping & LostWALRecording,
-        upgrader: some MajorUpgrading & UpgradeStateReporting, restorer: (any ClusterRestoring)? = nil
+        upgrader: some MajorUpgrading & UpgradeStateReporting, restorer: any ClusterRestoring
     ) {
         let apiReader = APIStatusReader(base)
         let restarts = PendingRestartTracker(base)

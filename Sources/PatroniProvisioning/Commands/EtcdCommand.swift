@@ -79,7 +79,10 @@ struct EtcdRestoreCommand: NodeCommand {
 
     @Flag(
         name: .customLong("force"),
-        help: "Continue even if no primary is running and some agents are not responding. This can cause data loss.")
+        help: """
+            Continue even if a cluster operation is in progress, or if no primary is running and some agents are not \
+            responding. This can cause data loss.
+            """)
     var force = false
 
     @Flag(name: [.customLong("yes"), .customShort("y")], help: "Do not prompt for confirmation.")

@@ -89,6 +89,9 @@ struct JoinCommand: NodeCommand {
     }
 
     private func check(_ node: NodeRecord, against bundle: JoinBundle, on host: Host) throws(NodeError) {
+        if let obstacle = bundle.operationObstacle {
+            throw NodeError("could not start the membership change: \(obstacle)")
+        }
         if witness, !node.runsEtcd {
             throw NodeError(
                 "cannot add a witness (a node that runs only etcd): cluster \"\(node.scope)\" uses an external DCS")

@@ -44,6 +44,7 @@ struct LeaveCommand: NodeCommand {
                 host.printLine(
                     "If other nodes remain, run \"patroni remove\" on one of them to remove this node from etcd.")
             }
+            await departure.warnOfRunningBackup()
             try await host.confirm(unless: yes)
             let hasOtherNodes = !force || isRemoved || !node.runsEtcd || departure.mightNeedRemovalOnAnotherNode
             try await departure.run(withoutContactingCluster: force || isRemoved)

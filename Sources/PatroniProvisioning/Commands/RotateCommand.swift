@@ -3,6 +3,7 @@
 import ArgumentParser
 import PatroniClusterModel
 import PatroniConfiguration
+import PatroniDCSCore
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPostgres
@@ -45,10 +46,14 @@ struct RotateCommand: NodeCommand {
         help: "With \"ca\", restart etcd members even though each restart makes etcd lose quorum for a few seconds.")
     var allowEtcdOutage = false
 
+    @Flag(name: .customLong("abort"), help: "Cancel the unfinished rotation, and return to the previous credentials.")
+    var abort = false
+
     @Flag(name: [.customLong("yes"), .customShort("y")], help: "Do not prompt for confirmation.")
     var yes = false
 
     func validate() throws {
+        if abort, prepare { throw ValidationError("--abort and --prepare are mutually exclusive options") }
         if kind != .ca, prepare || allowEtcdOutage {
             throw ValidationError("--prepare and --allow-etcd-outage can be used only with \"patroni rotate ca\"")
         }
@@ -70,29 +75,29 @@ struct RotateCommand: NodeCommand {
         try await NodeMembership(host: host, node: node).requireNotRemoved()
         let procedure = try await makeProcedure(on: host, node)
         var steps = procedure.secrets.steps(runsEtcd: node.runsEtcd)
-        if prepare { steps.removeAll { $0 >= .replaceCertificates } }
-        host.printLine(try await describe(procedure, steps))
+        let stopsEarly = prepare && !procedure.secrets.isReversal
+        if stopsEarly { steps.removeAll { $0 >= .replaceCertificates } }
+        host.printLine(try await procedure.planDescription(steps))
         try await host.confirm(unless: yes)
-        try await procedure.run(steps)
-        if prepare {
-            return host.printLine(
-                """
-                The nodes trust both CAs, and "\(host.layout.caCertificate)" contains both. Copy that file to your \
-                clients, and then run "patroni rotate ca" to finish. No node can join until then.
-                """)
-        }
-        for name in try await procedure.commit() {
-            host.printLine(
-                "WARNING: \(name) has not deleted the old credentials yet\nHINT: Check \"journalctl -u patroni-care\" on that node."
-            )
-        }
-        host.printLine(conclusion(host.layout))
-        for name in procedure.plan.skipped {
-            host.printLine(
-                """
-                \(name) was skipped. If it reports a missed rotation when it returns, run "patroni token" on a working \
-                database node, and then run the printed "patroni join" command on \(name).
-                """)
+        let claim = try await host.claim(.rotation, for: "patroni rotate \(kind.rawValue)", progress: "starting")
+        try await claim.endAfter { [host, steps] () throws(NodeError) in
+            if abort, try await procedure.withdrawIfUnused() {
+                return host.printLine("The rotation was cancelled. No password or certificate was changed.")
+            }
+            try await procedure.run(steps, under: claim)
+            if stopsEarly {
+                return host.printLine(
+                    """
+                    The nodes trust both CAs, and "\(host.layout.caCertificate)" contains both. Copy that file to your \
+                    clients, and then run "patroni rotate ca" to finish. No node can join until then.
+                    """)
+            }
+            for name in try await procedure.commit() {
+                host.printLine(
+                    "WARNING: \(name) has not deleted its stored secrets yet\nHINT: Check \"journalctl -u patroni-care\" on that node."
+                )
+            }
+            host.printLine(procedure.conclusion)
         }
     }
 
@@ -111,22 +116,32 @@ struct RotateCommand: NodeCommand {
         return node
     }
 
-    /// Checks the cluster without changing anything.
-    private func makeProcedure(on host: Host, _ node: NodeRecord) async throws(NodeError) -> RotationProcedure {
-        let member = try LocalMember(host)
-        let cluster = try await member.cluster()
-        let record = RotationRecord(dynamicConfiguration: cluster.configuration?.values)
-        let stored = try RotationState.read(host.layout)?.secrets
-        if let unfinished = stored?.kind ?? record.inProgress.flatMap(RotationKind.init), unfinished != kind {
-            throw NodeError("another rotation has not finished\nHINT: Run \(unfinished.command) first.")
+    /// Returns the secrets of the rotation that this command continues or cancels, if this node has them.
+    private func storedSecrets(_ layout: NodeLayout, _ record: RotationRecord) throws(NodeError) -> RotationSecrets? {
+        let state = try RotationState.read(layout)
+        let unfinished = state?.secrets.kind ?? record.inProgress.flatMap(RotationKind.init)
+        if let unfinished, unfinished != kind {
+            throw NodeError(
+                "another rotation has not finished\nHINT: Run \(unfinished.command) first, or cancel it with --abort.")
         }
-        if let stored, record.retired.contains(stored.id) {
+        if abort, unfinished == nil { throw NodeError("no rotation is in progress") }
+        guard let state else { return nil }
+        if record.retired.contains(state.secrets.id) || record.retired.contains(state.secrets.reversalID) {
             throw NodeError(
                 """
                 the previous rotation is complete, but this node has not deleted its stored secrets yet
                 HINT: That takes a few seconds. If this error persists, check "journalctl -u patroni-care".
                 """)
         }
+        return abort && !state.secrets.isReversal ? try state.reversed().secrets : state.secrets
+    }
+
+    /// Checks the cluster without changing anything.
+    private func makeProcedure(on host: Host, _ node: NodeRecord) async throws(NodeError) -> RotationProcedure {
+        let member = try LocalMember(host)
+        let cluster = try await member.cluster()
+        let record = RotationRecord(dynamicConfiguration: cluster.configuration?.values)
+        let stored = try storedSecrets(host.layout, record)
         try RotationPlan.requireStableCluster(cluster)
         var nodes = try await RotationPlan.clusterNodes(host, node, cluster)
         for name in record.participants where !node.runsEtcd && !nodes.contains(where: { $0.name == name }) {
@@ -159,8 +174,10 @@ struct RotateCommand: NodeCommand {
         let isStandby = settings?.isStandbyCluster == true
         let secrets: RotationSecrets
         if let stored {
-            host.printLine("Resuming the unfinished rotation.")
+            if !stored.isReversal { host.printLine("Resuming the unfinished rotation.") }
             secrets = stored
+        } else if abort {
+            secrets = RotationSecrets(id: RotationSecrets.reversalSuffix, kind: kind, replaces: "")
         } else {
             secrets = try await makeSecrets(host, node, member.settings, changesRoles: !isStandby)
         }
@@ -198,52 +215,5 @@ struct RotateCommand: NodeCommand {
         return RotationSecrets(
             id: id, kind: kind, replaces: RotationRecord.fingerprint(ofPasswordsIn: settings),
             passwords: names.compactMapValues { passwordsByRole[$0] })
-    }
-
-    private func describe(_ procedure: RotationProcedure, _ steps: [RotationStep]) async throws(NodeError) -> String {
-        let (host, nodes) = (procedure.host, procedure.plan.participants)
-        let listed = nodes.map { "\($0.name) (\($0.address))" }.joinedAsList("and")
-        var lines = ["Rotation plan for \(listed) in cluster \"\(procedure.node.scope)\":"]
-        lines += steps.map { "  - \($0.summary)\($0.restartsEtcd ? ", one node at a time" : "")" }
-        lines.append("Only these nodes receive the new credentials. Make sure that the list contains no former node.")
-        if !procedure.plan.skipped.isEmpty { lines.append("Skipped: \(procedure.plan.skipped.joinedAsList("and")).") }
-        if kind == .ca {
-            lines.append(
-                """
-                Clients with a copy of the old ca.crt keep working if they use OpenSSL, as libpq and HAProxy do. Other \
-                clients might reject the new certificates. For those, use --prepare (see rotation.md).
-                Client certificates that you have signed with the old CA stop working.
-                """)
-        } else if procedure.secrets.rolePasswords.isEmpty {
-            lines.append(
-                "The PostgreSQL passwords of a standby cluster belong to its source cluster, and are not changed.")
-        } else {
-            let settings = try LocalMember(host).settings
-            let roles = try ClusterRoles(settings, time: host.time)
-            let names = Set(roles.names.values).sorted().joinedAsList("and")
-            lines.append(
-                "Applications and standby clusters that connect as \(names) need the new passwords afterwards.")
-            let session = try await roles.connect(tryingEachOf: [
-                PasswordFiles.passwords(in: settings), procedure.secrets.passwords,
-            ])
-            let found = try await roles.foreignSessions(notFrom: nodes.map(\.address), terminates: false, on: session)
-            await session.close()
-            if !found.isEmpty {
-                lines.append(
-                    "WARNING: These sessions on this node will be terminated: \(found.joined(separator: ", ")).")
-            }
-        }
-        return lines.joined(separator: "\n")
-    }
-
-    private func conclusion(_ layout: NodeLayout) -> String {
-        switch kind {
-        case .passwords: "The passwords have been changed. The new passwords are in \"\(layout.configurationFile)\"."
-        case .ca:
-            """
-            The CA and all certificates have been replaced. Copy "\(layout.caCertificate)" to all applications, load \
-            balancers and monitoring systems. A client with the old file still trusts anyone who has the old CA key.
-            """
-        }
     }
 }

@@ -21,14 +21,22 @@ struct VirtualIPCommand: NodeCommand {
         help: "Check that the configured address is in a local subnet and that no other host uses it, and exit.")
     var check = false
 
+    /// The package scripts use this flag, so that they do not replace a running service with one that cannot start.
+    @Flag(name: .customLong("check-start"), help: .hidden)
+    var checksStart = false
+
     func validate() throws {
         guard configfile.hasPrefix("/") else { throw ValidationError("the configuration path must be absolute") }
     }
 
     func execute() async throws(NodeError) {
         try Host.requireRoot()
-        let (host, configuration) = (Host(), try VirtualIPConfiguration(path: FilePath(configfile)))
+        let (host, saved) = (Host(), VirtualIPConfiguration.savedSettingsFile)
+        let configuration = try VirtualIPConfiguration(path: FilePath(configfile), orSaved: check ? nil : saved)
         if check { return try await checkAddresses(configuration, on: host) }
+        if checksStart { return }
+        // The directory exists only if systemd has started the service.
+        if FileReading.exists(saved.parent) { try? configuration.save(to: saved) }
         try SetupPreflight.requireBinaries(["ip"], from: .iproute)
         let signals = try NodeError.catching { try SignalStream.start([.interrupt, .terminate]) }
         let running = Task { [service = try VirtualIPService(configuration, host: host)] in

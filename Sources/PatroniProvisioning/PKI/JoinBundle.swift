@@ -20,6 +20,8 @@ struct JoinBundle: Sendable, Equatable {
     var etcdMembers: [EtcdClusterStatus.Member] = []
     var backup: JoinBackupSettings?
     var clientAddress: String
+    /// Why a cluster operation prevents a join. An interrupted join is no obstacle, because its claim expires.
+    var operationObstacle: String?
 
     init(scope: String, clientAddress: String) {
         self.scope = scope
@@ -35,6 +37,9 @@ struct JoinBundle: Sendable, Equatable {
         if node.runsEtcd { etcdMembers = try await EtcdAdmin(host, node).clusterStatus().members }
         let cluster = try await member.cluster()
         memberNames = cluster.members.map(\.name.text)
+        operationObstacle = cluster.obstacle(toStarting: .membership).flatMap {
+            cluster.claim?.isHeldByCommand == true && cluster.claim?.kind == .membership ? nil : $0.multilineText
+        }
         if isWitness { return }
         pemFiles[SetupPlan.caKeyFileName] = try OwnedFile.read(host.layout.caKey)
         pemFiles[SiteTrust.otherCAFileName] = try? OwnedFile.read(SiteTrust(layout: host.layout).otherCA)
@@ -56,7 +61,7 @@ struct JoinBundle: Sendable, Equatable {
         pemFiles = json["files"].stringDictionary
         postgresVersion = json["postgres_version"]?.int.map { Int($0) }
         backup = try? json["backup"]?.decoded(JoinBackupSettings.self)
-        memberNames = json["names"].stringArray
+        (memberNames, operationObstacle) = (json["names"].stringArray, json["operation"]?.string)
         etcdMembers = (json["etcd"]?.array ?? []).map(EtcdClusterStatus.Member.init)
     }
 
@@ -80,6 +85,7 @@ struct JoinBundle: Sendable, Equatable {
             "names": JSON(strings: memberNames), "etcd": .array(etcdMembers.map(\.json)),
         ]
         if let backup { object["backup"] = try? JSON(encoding: backup) }
+        object["operation"] = operationObstacle.map(JSON.string)
         return .object(object)
     }
 }

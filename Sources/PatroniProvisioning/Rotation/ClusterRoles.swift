@@ -26,9 +26,31 @@ struct ClusterRoles: Sendable {
     /// Returns whether a server accepts the replication password in `passwords`. The default is the local server. All
     /// passwords change in one transaction, so the result applies to the other roles too.
     func accepts(_ passwords: [String: String], at server: Endpoint? = nil) async -> Bool {
+        await position(of: server, using: passwords) != nil
+    }
+
+    private func position(of server: Endpoint?, using passwords: [String: String]) async -> LSN? {
         var connection = postgres.replicationConnection(to: ServerAddress(server ?? postgres.connectAddress))
         connection["password"] = passwords["replication"]
-        return (try? await ReplicationCommands.identifySystem(connection, by: time.now + .seconds(5))) != nil
+        return try? await ReplicationCommands.identifySystem(connection, by: time.now + .seconds(5)).lsn
+    }
+
+    /// Returns when the local server has replayed the change with which the leader accepts `passwords`. A delayed
+    /// replica is exempt.
+    func waitForReplay(of passwords: [String: String], from leader: Endpoint?, on session: SQLConnection)
+        async throws(NodeError)
+    {
+        guard let leader, let end = await position(of: leader, using: passwords) else {
+            throw NodeError("the leader does not have the previous passwords yet")
+        }
+        let query = """
+            SELECT NOT pg_is_in_recovery() OR current_setting('recovery_min_apply_delay') <> '0'
+                OR pg_last_wal_replay_lsn() >= '\(end)'
+            """
+        try await retrying(within: .seconds(10)) { () throws(NodeError) in
+            if try await run(query, on: session).first?[0] == "t" { return }
+            throw NodeError("PostgreSQL has not replayed the password change\nHINT: Check \"patronictl list\".")
+        }
     }
 
     /// Connects to the local server as the superuser, with the first of `passwords` that works.
@@ -68,10 +90,10 @@ struct ClusterRoles: Sendable {
         try await run((statements + ["COMMIT"]).joined(separator: "; "), on: session)
     }
 
-    /// Returns the sessions of the roles, including WAL senders, that come neither from this node nor from `addresses`.
-    /// If `terminates` is true, the sessions are also terminated.
+    /// Returns the TCP sessions of the roles, including WAL senders, and terminates them if `terminates` is true. A proxy
+    /// can run on a node, so only the agents and the WAL receivers of `members` are exempt, and only from `addresses`.
     @discardableResult
-    func foreignSessions(notFrom addresses: [String], terminates: Bool, on session: SQLConnection)
+    func clientSessions(members: [String], at addresses: [String], terminates: Bool, on session: SQLConnection)
         async throws(NodeError) -> [String]
     {
         func list(_ values: [String]) -> String { values.map(SQLQuoting.literal).joined(separator: ", ") }
@@ -79,9 +101,20 @@ struct ClusterRoles: Sendable {
             """
             SELECT usename || ' from ' || host(client_addr), \(terminates ? "pg_terminate_backend(pid)" : "pid")
             FROM pg_stat_activity WHERE usename IN (\(list(Array(names.values)))) AND pid <> pg_backend_pid()
-                AND NOT client_addr <<= ANY (ARRAY[\(list(addresses + ["127.0.0.0/8", "::1"]))]::inet[])
+                AND client_addr IS NOT NULL
+                AND NOT (client_addr <<= ANY (ARRAY[\(list(addresses + ["127.0.0.0/8", "::1"]))]::inet[])
+                    AND (application_name ILIKE 'patroni%'
+                        OR backend_type = 'walsender' AND application_name = ANY (ARRAY[\(list(members))]::text[])))
             """, on: session)
         return Set(rows.compactMap { $0[0] }).sorted()
+    }
+
+    func terminateClientSessions(using passwords: [String: String], members: [String], at addresses: [String])
+        async throws(NodeError)
+    {
+        let session = try await connect(tryingEachOf: [passwords])
+        try await clientSessions(members: members, at: addresses, terminates: true, on: session)
+        await session.close()
     }
 
     @discardableResult

@@ -1,5 +1,6 @@
 // Lets the agent log in to its own server while that server has other passwords than the leader.
 
+import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
@@ -49,9 +50,14 @@ struct PeerLoginOverride: Sendable {
     func disableIfPasswordsWork() async throws(NodeError) {
         guard FileReading.exists(file) else { return }
         let settings = try LocalMember(host).settings
-        guard await (try ClusterRoles(settings, time: host.time)).accepts(PasswordFiles.passwords(in: settings)) else {
-            return
-        }
+        let (roles, passwords) = (try ClusterRoles(settings, time: host.time), PasswordFiles.passwords(in: settings))
+        guard await roles.accepts(passwords) else { return }
+        // Until now, this server has accepted the old passwords.
+        let members = (try? await LocalMember(host).cluster())?.members ?? []
+        try await roles.terminateClientSessions(
+            using: passwords, members: members.map(\.name.text),
+            at: LocalAddresses.current.literals
+                + members.compactMap { $0.endpoint?.host }.filter { IPAddress($0) != nil })
         try OwnedFile.remove(file)
         try await host.services.reloadIfRunning(Services.agent)
     }

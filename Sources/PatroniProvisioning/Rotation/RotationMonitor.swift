@@ -67,7 +67,12 @@ actor RotationMonitor {
     /// Does the work that requires no request from `patroni rotate`.
     private func continueAlone(_ record: RotationRecord?) async throws(NodeError) {
         guard let state = try RotationState.read(host.layout) else { return }
-        if state.completed == .stage, let record, record.inProgress == nil, !record.retired.contains(state.secrets.id) {
+        if record?.retired.contains(state.secrets.reversalID) == true {
+            return try await RotationCatchUp(host: host, node: node).finishAlone(try state.reversed())
+        }
+        if state.completed == .stage, !state.secrets.isReversal, let record, record.inProgress == nil,
+            !record.retired.contains(state.secrets.id)
+        {
             return try OwnedFile.remove(host.layout.rotationStateFile)
         }
         guard record?.retired.contains(state.secrets.id) == true else {
@@ -85,10 +90,19 @@ actor RotationMonitor {
     private func report(_ record: RotationRecord) async throws(NodeError) {
         problems = record.skipped.filter(NodeRecord.isValid(name:)).map(RotationRecord.missedRotationMessage(node:))
         if let kind = record.inProgress.flatMap(RotationKind.init) {
-            problems = ["A credential rotation has not finished. If \(kind.command) is not running, run it again."]
+            problems = [
+                "A credential rotation has not finished. If \(kind.command) is not running, run it again, or cancel it with --abort."
+            ]
         }
         let marker = FilePath(RotationRecord.missedRotationMarkerPath(scope: node.scope))
         if RotationCatchUp(host: host, node: node).hasRetiredCredentials(record) {
+            if !record.skipped.contains(node.name), node.role != .witness {
+                problems.append(
+                    """
+                    The configuration files on \(node.name) contain credentials that a rotation has replaced. Copy the \
+                    current ones from another node before the agent restarts.
+                    """)
+            }
             if !FileReading.exists(marker) { try OwnedFile.write(marker, "", for: .all) }
             return logOncePerMinute(RotationRecord.missedRotationMessage(node: node.name))
         }

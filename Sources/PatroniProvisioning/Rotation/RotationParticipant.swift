@@ -22,7 +22,7 @@ struct RotationParticipant: Sendable {
         return RotationStatus(
             rotationID: state?.secrets.id, completed: state?.completed,
             isCommandRunning: NodeLock(layout.rotationLockFile) == nil,
-            addresses: LocalAddresses.current.all.map { String($0.address.prefix { $0 != "%" }) },
+            addresses: LocalAddresses.current.literals,
             witnessRequest: state?.witnessRequest,
             certificateExpirySeconds: NodeCertificates(host: host, node: node).latestExpiry?.secondsSince1970 ?? 0)
     }
@@ -30,7 +30,12 @@ struct RotationParticipant: Sendable {
     /// Performs the step if it is this node's next one, and records it.
     func perform(_ step: RotationStep, _ request: RotationRequest) async throws(NodeError) {
         let stored = try RotationState.read(layout)
-        if let secrets = request.secrets, stored?.secrets.id != secrets.id, stored?.completed ?? .stage == .stage {
+        if step == .stage, let stored, stored.secrets.reversalID == request.rotationID {
+            return try stored.reversed().write(layout)
+        }
+        if let secrets = request.secrets, stored?.secrets.id != secrets.id, stored?.completed ?? .stage == .stage,
+            stored?.secrets.isReversal != true
+        {
             return try await stage(secrets).write(layout)
         }
         guard var state = stored, state.secrets.id == request.rotationID else {
@@ -53,7 +58,12 @@ struct RotationParticipant: Sendable {
         var alternatePassword: String?
         switch step {
         case .stage: return
-        case .acceptRESTPassword: alternatePassword = secrets.passwords[account]
+        case .acceptRESTPassword:
+            // In a reversal, this node can be using either password, and possibly only through its temporary settings.
+            let current = PasswordFiles.passwords(in: try LocalMember(host).settings).filter { $0.key == account }
+            if secrets.isReversal { try PasswordFiles(layout: layout).write(current) }
+            alternatePassword =
+                (current[account] == secrets.passwords[account] ? state.previousPasswords : secrets.passwords)[account]
         case .useRESTPassword:
             // An agent that restarts between the two writes must still accept both passwords.
             alternatePassword = state.previousPasswords[account]
@@ -61,12 +71,14 @@ struct RotationParticipant: Sendable {
                 label: "", password: secrets.passwords[account], alternate: alternatePassword)
             try PasswordFiles(layout: layout).write(secrets.passwords.filter { $0.key == account })
         case .rejectOldRESTPassword: break
-        case .changeRolePasswords: return try await changeRolePasswords(state)
-        case .terminateSessions:
-            let roles = try ClusterRoles(try LocalMember(host).settings, time: host.time)
-            let session = try await roles.connect(tryingEachOf: [secrets.passwords])
-            try await roles.foreignSessions(notFrom: request.addresses, terminates: true, on: session)
-            return await session.close()
+        case .changeRolePasswords:
+            try await changeRolePasswords(state)
+            // The last step follows only when all replicas have replayed the change, which a delayed replica postpones.
+            if state.completed < step, !secrets.isReversal { try await terminateSessions(state, request) }
+            return
+        case .terminateSessions: return try await terminateSessions(state, request)
+        // The first certificate must belong to the previous CA key, which a node might still be using.
+        case .trustNewCA where secrets.isReversal: try trust.replace("", with: secrets.caCertificate ?? "")
         case .trustNewCA: try trust.add(secrets.caCertificate ?? "")
         case .replaceCertificates:
             let identity = request.witnessCertificate.map { $0 + (state.witnessKey ?? "") }
@@ -90,6 +102,8 @@ struct RotationParticipant: Sendable {
             }
             try await CARotationCheck(host: host).run(isWitness ? [:] : LocalMember(host).settings)
             state.previousCAKey = try? OwnedFile.read(layout.caKey)
+            state.previousCACertificate =
+                CertificateAuthority.certificates(in: try OwnedFile.read(layout.caCertificate)).first
             if isWitness {
                 let request = try await SigningRequest(host.tools)
                 (state.witnessKey, state.witnessRequest) = (request.privateKeyPEM, request.requestPEM)
@@ -132,9 +146,14 @@ struct RotationParticipant: Sendable {
         let session = try await roles.connect(
             tryingEachOf: state.completed == .changeRolePasswords
                 ? [new, state.previousPasswords] : [state.previousPasswords, new])
+        defer { Task { await session.close() } }
         try await roles.changeIfPrimary(to: new, on: session)
-        await session.close()
         do throws(NodeError) {
+            // A replica also accepts the previous passwords if it has replayed neither of the two changes.
+            if state.secrets.isReversal {
+                let leader = try await LocalMember(host).cluster().leaderMember?.endpoint
+                try await roles.waitForReplay(of: new, from: leader, on: session)
+            }
             try await retrying(within: .seconds(3)) { () throws(NodeError) in
                 if await roles.accepts(new) { return }
                 throw NodeError(
@@ -150,10 +169,18 @@ struct RotationParticipant: Sendable {
         try await useRolePasswords(new: true, state)
     }
 
+    private func terminateSessions(_ state: RotationState, _ request: RotationRequest) async throws(NodeError) {
+        try await ClusterRoles(try LocalMember(host).settings, time: host.time)
+            .terminateClientSessions(
+                using: state.secrets.passwords, members: request.participants, at: request.addresses)
+    }
+
     /// Configures the role passwords that the leader accepts. This keeps the node working if the command is killed
     /// after the change, and if an asynchronous failover undoes the change.
     func followLeaderPasswords(_ state: RotationState) async throws(NodeError) {
-        guard !state.secrets.rolePasswords.isEmpty, state.completed >= .rejectOldRESTPassword else { return }
+        guard !state.secrets.rolePasswords.isEmpty,
+            state.completed >= .rejectOldRESTPassword || state.secrets.isReversal
+        else { return }
         let member = try LocalMember(host)
         let roles = try ClusterRoles(member.settings, time: host.time)
         let leader = (try? await member.cluster())?.leaderMember?.endpoint
@@ -225,4 +252,9 @@ struct RotationParticipant: Sendable {
                 body: EtcdMembership.linearizableReadRequestBody, within: .seconds(3))
         }
     }
+}
+
+extension LocalAddresses {
+    /// The addresses in the syntax of the SQL type `inet`, which has no zone.
+    var literals: [String] { all.map { String($0.address.prefix { $0 != "%" }) } }
 }

@@ -76,13 +76,10 @@ struct RotationPlan: Sendable {
         guard cluster.leaderMember != nil else {
             throw NodeError("the cluster has no leader\nHINT: Check \"patronictl why\".")
         }
-        if cluster.upgrade?.isInProgress == true {
-            throw NodeError("a major upgrade is in progress\nHINT: Finish or cancel the upgrade first.")
+        // The claim of a command is checked later, because it might have expired.
+        if cluster.claim?.isHeldByCommand != true, let obstacle = cluster.obstacle(toStarting: .rotation) {
+            throw NodeError(obstacle.multilineText)
         }
-        if cluster.currentRestore?.isInProgress == true {
-            throw NodeError("a restore is in progress\nHINT: Finish or cancel the restore first.")
-        }
-        if let problem = cluster.unreadablePlanMessage { throw NodeError(problem) }
         if cluster.members.contains(where: \.isPaused) {
             throw NodeError("the cluster is in maintenance mode\nHINT: Run \"patronictl resume\" first.")
         }

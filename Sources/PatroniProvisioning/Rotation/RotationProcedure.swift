@@ -1,6 +1,8 @@
 // Drives all nodes through the steps of a rotation. The nodes store their own progress, so a repeated command resumes.
 
+import PatroniClusterModel
 import PatroniConfiguration
+import PatroniDCSCore
 import PatroniPlatform
 import PatroniSupport
 
@@ -16,21 +18,16 @@ struct RotationProcedure: Sendable {
 
     /// Performs `steps` on all participants. If no node has passed staging when an error occurs, the rotation is
     /// withdrawn.
-    func run(_ steps: [RotationStep]) async throws(NodeError) {
+    func run(_ steps: [RotationStep], under claim: OperationClaim) async throws(NodeError) {
         try await updateRecord { record in
             (record.inProgress, record.participants) = (secrets.kind.rawValue, plan.participants.map(\.name))
         }
-        var isPastStaging = try RotationState.read(host.layout)?.completed ?? .stage > .stage
+        var isPastStaging = try RotationState.read(host.layout)?.completed ?? .stage > .stage || secrets.isReversal
         var (deadline, shown) = (host.time.now + .seconds(30), RotationDecision.done)
         var lastError: NodeError?
         while true {
             do throws(NodeError) {
-                let statuses = try await send(nil, to: plan.participants.map(\.name), statuses: [:])
-                let progress = plan.participants.map {
-                    RotationProgress(
-                        node: $0.name, isWitness: $0.isWitness, rotationID: statuses[$0.name]?.rotationID,
-                        completed: statuses[$0.name]?.completed)
-                }
+                let (statuses, progress) = try await queryProgress()
                 isPastStaging = isPastStaging || progress.contains(where: \.isPastStaging)
                 // Only a command that has not started yields, so that a second command cannot interrupt the first.
                 if shown == .done,
@@ -47,8 +44,10 @@ struct RotationProcedure: Sendable {
                         "an earlier rotation has not finished on \(name)\nHINT: Resume it on that node.",
                         isPermanent: true)
                 case .perform(let step, let names):
+                    let summary = secrets.isReversal ? step.reversalSummary : step.summary
+                    try await claim.require(summary, phase: isPastStaging ? .committed : nil)
                     if decision != shown {
-                        host.printLine("starting on \(names.joined(separator: ", ")): \(step.summary)")
+                        host.printLine("starting on \(names.joined(separator: ", ")): \(summary)")
                         (deadline, shown) = (host.time.now + Self.stepTimeout, decision)
                     }
                     isPastStaging = isPastStaging || step > .stage
@@ -68,11 +67,36 @@ struct RotationProcedure: Sendable {
         }
     }
 
+    /// Withdraws the rotation unless a node has changed its credentials, and returns whether it did.
+    func withdrawIfUnused() async throws(NodeError) -> Bool {
+        // No node passes staging before every node has stored the secrets.
+        if try RotationState.read(host.layout) != nil {
+            let progress = try await retrying(within: .seconds(30)) { () throws(NodeError) in
+                try await queryProgress().1
+            }
+            if progress.contains(where: \.isPastStaging) { return false }
+        }
+        try await updateRecord { ($0.inProgress, $0.participants) = (nil, []) }
+        return true
+    }
+
+    private func queryProgress() async throws(NodeError) -> ([String: RotationStatus], [RotationProgress]) {
+        let statuses = try await send(nil, to: plan.participants.map(\.name), statuses: [:])
+        let progress = plan.participants.map {
+            RotationProgress(
+                node: $0.name, isWitness: $0.isWitness, rotationID: statuses[$0.name]?.rotationID,
+                completed: statuses[$0.name]?.completed)
+        }
+        return (statuses, progress)
+    }
+
     /// Records in the DCS that the old credentials are retired. The nodes then delete their stored secrets and stop
     /// listening. Returns the nodes that have not done so yet.
     func commit() async throws(NodeError) -> [String] {
         try await updateRecord { record in
-            record.skipped = Set(record.skipped + plan.skipped).subtracting(plan.participants.map(\.name)).sorted()
+            record.skipped = Set(record.skipped + (secrets.isReversal ? [] : plan.skipped)).subtracting(
+                plan.participants.map(\.name)
+            ).sorted()
             (record.inProgress, record.participants) = (nil, [])
             record.retired += [secrets.id, secrets.replaces].filter { !record.retired.contains($0) }
         }
@@ -91,7 +115,11 @@ struct RotationProcedure: Sendable {
         if withdrawing, (try? await updateRecord { ($0.inProgress, $0.participants) = (nil, []) }) != nil {
             return NodeError("\(error)\nNo password or certificate was changed.")
         }
-        return NodeError("\(error)\nThe rotation has not finished. To resume it, run \(secrets.kind.command) again.")
+        let advice =
+            secrets.isReversal
+            ? "The rotation has not been cancelled yet. Run the command again."
+            : "The rotation has not finished. To resume it, run \(secrets.kind.command) again. To cancel it, add --abort."
+        return NodeError("\(error)\n\(advice)")
     }
 
     private func updateRecord(_ change: (inout RotationRecord) -> Void) async throws(NodeError) {
@@ -132,7 +160,8 @@ struct RotationProcedure: Sendable {
         var request = RotationRequest(
             recipient: recipient.name, rotationID: secrets.id, step: step, participants: plan.participants.map(\.name),
             skipped: plan.skipped, addresses: statuses.values.flatMap(\.addresses), allowsEtcdOutage: allowsEtcdOutage)
-        if step == .stage {
+        // For a reversal, each node derives the secrets from those that it has stored.
+        if step == .stage, !secrets.isReversal {
             request.secrets = secrets
             if recipient.isWitness { request.secrets?.caKey = nil }
         }

@@ -1,5 +1,6 @@
 // The secrets of a rotation, the file in which each node stores them, and the messages between the nodes.
 
+import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
@@ -24,8 +25,15 @@ struct RotationSecrets: Sendable, Equatable, Codable {
 
     var rolePasswords: [String: String] { passwords.filter { $0.key != PasswordFiles.Account.restapi.rawValue } }
 
+    static let reversalSuffix = "-abort"
+
+    /// Whether these are the credentials from before a cancelled rotation.
+    var isReversal: Bool { id.hasSuffix(Self.reversalSuffix) }
+    var reversalID: String { id + Self.reversalSuffix }
+
     func steps(runsEtcd: Bool) -> [RotationStep] {
         RotationStep.sequence(for: kind, changesRoles: !rolePasswords.isEmpty, runsEtcd: runsEtcd)
+            .filter { !isReversal || $0 != .terminateSessions }
     }
 }
 
@@ -36,6 +44,7 @@ struct RotationState: Sendable, Equatable, Codable {
     /// The credentials from before the rotation, which are kept until it has finished on all nodes.
     var previousPasswords: [String: String] = [:]
     var previousCAKey: String?
+    var previousCACertificate: String?
     /// The new private key of a witness, and the certificate signing request for it.
     var witnessKey: String?
     var witnessRequest: String?
@@ -44,8 +53,27 @@ struct RotationState: Sendable, Equatable, Codable {
         case secrets, completed
         case previousPasswords = "previous_passwords"
         case previousCAKey = "previous_ca_key"
+        case previousCACertificate = "previous_ca_certificate"
         case witnessKey = "witness_key"
         case witnessRequest = "witness_request"
+    }
+
+    /// Returns the rotation that leads back to the previous credentials. It can start at any step of this one.
+    func reversed() throws(NodeError) -> RotationState {
+        guard secrets.kind != .ca || previousCACertificate != nil else {
+            throw NodeError(
+                "cannot cancel a CA rotation that an earlier release has started\nHINT: Finish it with \(secrets.kind.command).",
+                isPermanent: true)
+        }
+        let current = previousPasswords.merging(secrets.passwords) { $1 }
+        let back = RotationSecrets(
+            id: secrets.reversalID, kind: secrets.kind,
+            replaces: secrets.caCertificate.map(RotationRecord.fingerprint(ofCA:))
+                ?? RotationRecord.fingerprint(ofPasswords: current),
+            passwords: previousPasswords.filter { secrets.passwords[$0.key] != nil },
+            caCertificate: previousCACertificate, caKey: previousCAKey)
+        return RotationState(
+            secrets: back, previousPasswords: current, witnessKey: witnessKey, witnessRequest: witnessRequest)
     }
 
     static func read(_ layout: NodeLayout) throws(NodeError) -> RotationState? {

@@ -43,12 +43,27 @@ enum RotationStep: String, Sendable, Codable, CaseIterable, Comparable {
         case .useRESTPassword: "use the new REST API password"
         case .rejectOldRESTPassword: "reject the old REST API password"
         case .changeRolePasswords: "change the PostgreSQL passwords"
-        case .terminateSessions: "terminate the sessions that other hosts have opened with these roles"
+        case .terminateSessions: "terminate the sessions that clients have opened with these roles"
         case .trustNewCA: "trust both CAs"
         case .restartEtcdWithBothCAs: "restart etcd to trust both CAs"
         case .replaceCertificates: "replace the keys and certificates"
         case .distrustOldCA: "stop trusting the old CA"
         case .restartEtcdWithNewCA: "restart etcd to stop trusting the old CA"
+        }
+    }
+}
+
+extension RotationStep {
+    /// The summary in a rotation that leads back to the previous credentials.
+    var reversalSummary: String {
+        switch self {
+        case .stage: "prepare the return to the previous credentials"
+        case .useRESTPassword: "use the previous REST API password"
+        case .rejectOldRESTPassword: "reject the new REST API password"
+        case .changeRolePasswords: "restore the previous PostgreSQL passwords"
+        case .distrustOldCA: "stop trusting the new CA"
+        case .restartEtcdWithNewCA: "restart etcd to stop trusting the new CA"
+        default: summary
         }
     }
 }
@@ -62,7 +77,9 @@ struct RotationProgress: Sendable, Equatable {
     var completed: RotationStep?
 
     /// Whether the node has changed its configuration, so that its rotation must be completed.
-    var isPastStaging: Bool { completed.map { $0 > .stage } ?? false }
+    var isPastStaging: Bool {
+        completed ?? .stage > .stage || rotationID?.hasSuffix(RotationSecrets.reversalSuffix) == true
+    }
 }
 
 enum RotationDecision: Sendable, Equatable {
@@ -73,7 +90,10 @@ enum RotationDecision: Sendable, Equatable {
     case done
 
     init(rotationID: String, steps: [RotationStep], nodes: [RotationProgress]) {
-        let others = nodes.filter { $0.rotationID != rotationID && $0.isPastStaging }
+        let others = nodes.filter {
+            $0.isPastStaging
+                && ![$0.rotationID, $0.rotationID.map { $0 + RotationSecrets.reversalSuffix }].contains(rotationID)
+        }
         if let other = others.first(where: { !$0.isWitness }) ?? others.first {
             self = .resumeOther(on: other.node)
             return

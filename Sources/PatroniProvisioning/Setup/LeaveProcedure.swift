@@ -2,6 +2,7 @@
 
 import PatroniClusterModel
 import PatroniConfiguration
+import PatroniDCSCore
 import PatroniDiagnostics
 import PatroniPlatform
 import PatroniSupport
@@ -50,14 +51,13 @@ struct LeaveProcedure {
 
     /// Leaves the cluster. `withoutContactingCluster` skips the switchover and the removal from etcd's member list.
     mutating func run(withoutContactingCluster: Bool) async throws(NodeError) {
-        if !withoutContactingCluster { try await switchOverIfLeader() }
-        try await host.services.disableAndStop(Services.maintenance)
-        try await host.services.disableAndStop(Services.joinService)
-        try await host.services.disableAndStop(Services.agent)
-        try await removeVirtualIP()
-        if !withoutContactingCluster, node.stage != .leaving, mightBeListedByOtherEtcdMembers {
-            let rest = try await EtcdAdmin(host, node).removeMember(at: node.address)
-            if let advice = EtcdClusterStatus.voterCountWarning(voters: rest.voters.count) { host.printLine(advice) }
+        if !withoutContactingCluster, hasAgent, node.stage == .fullMember {
+            let claim = try await host.claim(.membership, for: "patroni leave", progress: "\(node.name) is leaving")
+            try await claim.endAfter { [self] () throws(NodeError) in
+                try await withdraw(withoutContactingCluster: false)
+            }
+        } else {
+            try await withdraw(withoutContactingCluster: withoutContactingCluster)
         }
         let data = (try? LocalMember(host))?.settings["postgresql"]?["data_dir"]?.string
             .flatMap { OwnedFile.isEmptyOrMissing(FilePath($0)) ? nil : $0 }
@@ -90,6 +90,27 @@ struct LeaveProcedure {
         host.printLine(
             "Node \"\(node.name)\" has left cluster \"\(node.scope)\"."
                 + (data.map { " The data directory \"\($0)\" was kept." } ?? ""))
+    }
+
+    /// Stops the services that take part in the cluster, and removes this node from etcd.
+    private func withdraw(withoutContactingCluster: Bool) async throws(NodeError) {
+        if !withoutContactingCluster { try await switchOverIfLeader() }
+        try await host.services.disableAndStop(Services.maintenance)
+        try await host.services.disableAndStop(Services.joinService)
+        try await host.services.disableAndStop(Services.agent)
+        try await removeVirtualIP()
+        if !withoutContactingCluster, node.stage != .leaving, mightBeListedByOtherEtcdMembers {
+            let rest = try await EtcdAdmin(host, node).removeMember(at: node.address)
+            if let advice = EtcdClusterStatus.voterCountWarning(voters: rest.voters.count) { host.printLine(advice) }
+        }
+    }
+
+    /// Warns that the switchover before the departure cancels a backup.
+    func warnOfRunningBackup() async {
+        guard hasAgent, await (try? LocalMember(host))?.fetchRESTResource("why")?["backup"]?["running"] == true else {
+            return
+        }
+        host.printLine("WARNING: The backup that is running on \(node.name) will be cancelled.")
     }
 
     private func removeVirtualIP() async throws(NodeError) {

@@ -53,15 +53,20 @@ struct LocalMember: Sendable {
         }
     }
 
-    private func withDCS<Value: Sendable>(_ body: (any DCSClient) async throws(DCSError) -> Value)
-        async throws(NodeError) -> Value
-    {
+    /// The caller closes the client.
+    func openDCS() throws(DCSError) -> any DCSClient {
         var quiet = Logger(label: "patroni.dcs")
         quiet.logLevel = .critical
         let dcsSettings = configuration.configurationForDCSClient(
             scope: configuration.scope ?? "", group: configuration.citus?.group)
+        return try DCSFactory.make(configuration: dcsSettings, isControlClient: true, time: time, logger: quiet)
+    }
+
+    private func withDCS<Value: Sendable>(_ body: (any DCSClient) async throws(DCSError) -> Value)
+        async throws(NodeError) -> Value
+    {
         do throws(DCSError) {
-            let dcs = try DCSFactory.make(configuration: dcsSettings, isControlClient: true, time: time, logger: quiet)
+            let dcs = try openDCS()
             let result = await Result.of { () async throws(DCSError) in try await body(dcs) }
             await dcs.close()
             return try result.get()

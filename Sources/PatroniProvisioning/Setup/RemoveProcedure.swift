@@ -2,6 +2,9 @@
 
 import PatroniClusterModel
 import PatroniConfiguration
+import PatroniDCSCore
+import PatroniDiagnostics
+import PatroniPlatform
 import PatroniSupport
 
 struct RemoveProcedure: Sendable {
@@ -40,6 +43,15 @@ struct RemoveProcedure: Sendable {
     }
 
     func run(_ members: [EtcdClusterStatus.Member]) async throws(NodeError) {
+        // A witness has no configuration for a DCS client.
+        guard FileReading.exists(layout.configurationFile) else { return try await remove(members) }
+        let progress = "removing \(members.map(\.displayName).joinedAsList("and"))"
+        try await host.claim(.membership, for: "patroni remove", progress: progress).endAfter { () throws(NodeError) in
+            try await remove(members)
+        }
+    }
+
+    private func remove(_ members: [EtcdClusterStatus.Member]) async throws(NodeError) {
         for member in members {
             let rest = try await admin.removeMember(at: member.address)
             host.printLine(
@@ -102,6 +114,10 @@ struct RemoveProcedure: Sendable {
             WARNING: \(state.dataLossRisk.warning(for: localNode.name))
             WARNING: Make sure that the other nodes are shut down and stay off. Otherwise, they can cause split-brain.
             """)
+        if let operation = state.cluster?.operationStatus {
+            host.printLine(
+                "WARNING: A cluster operation was in progress when etcd lost quorum. \(operation.withFullStop)")
+        }
         guard acceptsDataLoss || !state.dataLossRisk.requiresAcceptDataLossFlag else {
             throw NodeError(
                 """

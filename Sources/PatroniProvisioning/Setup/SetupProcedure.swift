@@ -1,6 +1,8 @@
 // Executes the setup plan of `init` or `join` step by step, and records each completed step.
 
+import PatroniClusterModel
 import PatroniConfiguration
+import PatroniDCSCore
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
@@ -57,14 +59,14 @@ struct SetupProcedure {
     /// Runs the remaining steps. On a node that is already set up, it only starts stopped services and waits for them.
     mutating func run() async throws(NodeError) -> NodeRecord {
         try node.write(layout)
-        while var plan = node.unfinishedSetupPlan {
-            try await performNextStep(plan)
-            guard let next = SetupPlan.Step.allCases.drop(while: { $0 != plan.nextStep }).dropFirst().first else {
-                break
-            }
-            plan.nextStep = next
-            node.stage = .settingUp(plan)
-            try node.write(layout)
+        try await performSteps(before: .etcd)
+        if let plan = node.unfinishedSetupPlan, node.role == .joinedDatabaseNode {
+            // The claim does not cover the base backup, which can take hours and must not delay a restore.
+            let claim = try await host.claim(
+                .membership, for: "patroni join", progress: "\(node.name) is joining", settings: plan.settings)
+            try await claim.endAfter { () throws(NodeError) in try await performSteps(before: nil) }
+        } else {
+            try await performSteps(before: nil)
         }
         if node.runsEtcd { try await host.services.enableAndStart(Services.etcd) }
         if node.role != .witness {
@@ -81,6 +83,17 @@ struct SetupProcedure {
         try node.write(layout)
         try await host.services.enableAndStart(Services.maintenance)
         return node
+    }
+
+    private mutating func performSteps(before end: SetupPlan.Step?) async throws(NodeError) {
+        let steps = SetupPlan.Step.allCases
+        while var plan = node.unfinishedSetupPlan, steps.prefix(while: { $0 != end }).contains(plan.nextStep) {
+            try await performNextStep(plan)
+            guard let next = steps.drop(while: { $0 != plan.nextStep }).dropFirst().first else { break }
+            plan.nextStep = next
+            node.stage = .settingUp(plan)
+            try node.write(layout)
+        }
     }
 
     private func performNextStep(_ plan: SetupPlan) async throws(NodeError) {

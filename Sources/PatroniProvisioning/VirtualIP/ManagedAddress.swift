@@ -12,6 +12,8 @@ import PatroniSupport
 struct ManagedAddress {
     /// The interval of announcements and probes. After a role change, the interval starts shorter and then doubles.
     static let announcementInterval = Duration.seconds(2)
+    /// The kernel keeps the address this much longer than its deadline, so that the service can reset the connections.
+    private static let resetMargin = Duration.milliseconds(500)
 
     let virtualIP: IPNetwork
     private let interfaceName: String?
@@ -26,6 +28,8 @@ struct ManagedAddress {
     private var lastConflict: (macAddress: String, at: Moment)?
     /// When another host last announced the address.
     private(set) var lastForeignAnnouncement: Moment?
+    /// The address stays assigned without a carrier, so that it works again as soon as the link does.
+    private(set) var linkError: String?
     private var setupError: String?
     private var updateError: String?
     private var announcementError: String?
@@ -37,7 +41,7 @@ struct ManagedAddress {
     private var address: IPAddress { virtualIP.address }
     private var now: Moment { host.time.now }
 
-    var error: String? { setupError ?? updateError ?? (announcements == nil ? nil : announcementError) }
+    var error: String? { linkError ?? setupError ?? updateError ?? (announcements == nil ? nil : announcementError) }
     var nextAnnouncement: Moment? { announcements?.next }
     /// The MAC address of another host that has responded to one of the latest probes.
     var conflictingHost: String? {
@@ -63,6 +67,10 @@ struct ManagedAddress {
             setupError = "\(error)"
             if !isOwned { socket = nil }
         }
+        let offline = socket.map(\.interface.name).flatMap { network.interfacesWithoutCarrier.contains($0) ? $0 : nil }
+        let problem = offline.map { "interface \"\($0)\" for virtual IP \(address) is down or has no carrier" }
+        if let problem, linkError == nil { log.error("\(problem)") }
+        linkError = problem
     }
 
     /// Takes ownership of the address if `tenure` requires it. The caller records the ownership before it calls
@@ -115,17 +123,31 @@ struct ManagedAddress {
 
     private mutating func remove(because reason: String) async throws(NodeError) {
         (announcements, lastConflict) = (nil, nil)
+        await resetConnections()
         try await Self.remove(address, using: host.tools)
         (isOwned, kernelExpiry) = (false, nil)
         log.info("removed virtual IP \(address): \(reason)")
+    }
+
+    /// Without the address, the kernel cannot send a reset, and a client that is waiting for a result would hang.
+    private func resetConnections() async {
+        let filter = ["state", "established", "src", address.isIPv6 ? "[\(address)]" : "\(address)"]
+        _ = try? await host.tools.run(["ss", "--kill", "-tn"] + filter, within: .seconds(1))
+        // A kernel without CONFIG_INET_DIAG_DESTROY closes the connections only when PostgreSQL is killed or exits.
+        let rest = try? await host.tools.run(["ss", "-Htn"] + filter, within: .seconds(1))
+        if rest?.isEmpty != true { await host.time.sleep(until: now + .milliseconds(250)) }
     }
 
     /// Assigns the address, or adjusts its lifetime if that is too long or has fallen below two thirds of the limit.
     private mutating func assign(until expiry: Moment?) async throws(NodeError) {
         guard let interface = socket?.interface.name else { return }
         let lifetime = min(expiry.map { $0 - now } ?? .seconds(3600), VirtualIPGuard.maximumAddressLifetime)
-        if let kernelExpiry, (lifetime * 2 / 3...lifetime + .seconds(1)).contains(kernelExpiry - now) { return }
-        let seconds = max(1, (lifetime + .milliseconds(999)).wholeSeconds)
+        if let kernelExpiry, (lifetime * 2 / 3...lifetime + .seconds(1) + Self.resetMargin).contains(kernelExpiry - now)
+        {
+            return
+        }
+        let margin = lifetime < VirtualIPGuard.maximumAddressLifetime ? Self.resetMargin : .zero
+        let seconds = max(1, (lifetime + margin + .milliseconds(999)).wholeSeconds)
         let options =
             address.isIPv6 ? ["preferred_lft", "0", "nodad", "noprefixroute"] : ["preferred_lft", "\(seconds)"]
         let command = ["ip", "address", "replace", "\(address)/\(address.bitCount)", "dev", interface]

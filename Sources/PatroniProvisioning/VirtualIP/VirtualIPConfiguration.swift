@@ -15,8 +15,14 @@ struct VirtualIPConfiguration: Sendable {
     /// The member whose claims the service accepts, as in `shop/pg1`. Nil if the files do not name the member.
     var member: String?
 
-    /// Reads a configuration file, or a directory of them.
-    init(path: FilePath) throws(NodeError) {
+    /// Set if the settings come from the copy that ``save(to:)`` has written.
+    private(set) var warning: String?
+
+    static let savedSettingsFile = FilePath("/var/lib/patroni-vip/settings.json")
+
+    /// Reads a configuration file, or a directory of them. If the setting is missing and a file had to be ignored,
+    /// the settings in `saved` are used, so that a change of the file's owner does not take the address away.
+    init(path: FilePath, orSaved saved: FilePath? = nil) throws(NodeError) {
         let isDirectory = (try? FileReading.kind(path)) == .directory
         let files = isDirectory ? try NodeError.catching { try ConfigurationFiles.yamlFiles(in: path) } : [path]
         var tree = JSONObject()
@@ -28,6 +34,15 @@ struct VirtualIPConfiguration: Sendable {
             }
             tree.apply(patch: try NodeError.catching { try YAML.parse(bytes, source: file.string) }.object ?? [:])
         }
+        if try VirtualIPSettings.read(tree) == nil, !ignored.isEmpty, let saved, FileReading.exists(saved),
+            let copy = try Self.contentsIfOnlyRootCanWrite(saved).flatMap({ try? JSON.parse($0).object })
+        {
+            tree.apply(patch: copy)
+            warning = """
+                using the virtual IP settings from the last start, because a user other than root can write to \
+                \(ignored.joinedAsList("and")). HINT: Make root the owner and only writer, and restart patroni-vip.
+                """
+        }
         guard let settings = try VirtualIPSettings.read(tree) else {
             let hint =
                 ignored.isEmpty
@@ -37,6 +52,12 @@ struct VirtualIPConfiguration: Sendable {
         }
         (self.settings, self.tree) = (settings, tree)
         if let scope = tree["scope"]?.string, let name = tree["name"]?.string { member = "\(scope)/\(name)" }
+    }
+
+    func save(to file: FilePath) throws(FileError) {
+        let copy = JSONObject(
+            tree.pairs.filter { ["virtual_ip", "scope", "name"].contains($0.key) }.map { ($0.key, $0.value) })
+        try AtomicFile.write(file, copy.text() + "\n", mode: 0o600)
     }
 
     private static func contentsIfOnlyRootCanWrite(_ file: FilePath) throws(NodeError) -> [UInt8]? {

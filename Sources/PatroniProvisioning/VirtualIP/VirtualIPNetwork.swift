@@ -8,6 +8,7 @@ import PatroniSupport
 struct VirtualIPNetwork: Sendable {
     var interfaces = EthernetInterface.all
     var addresses = InterfaceAddress.all
+    var interfacesWithoutCarrier = EthernetInterface.namesWithoutCarrier
 
     func assignment(of address: IPAddress) -> InterfaceAddress? { addresses.first { $0.address == address } }
 

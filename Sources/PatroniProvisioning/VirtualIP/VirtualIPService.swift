@@ -20,6 +20,7 @@ struct VirtualIPService {
     private let time: any TimeSource
     private let log = Logger(label: "patroni.vip")
     private let socket: DatagramSocket
+    private let serviceManager = SystemdNotifier()
     private let wakeUps = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
     private var addresses: [ManagedAddress] = []
@@ -41,6 +42,7 @@ struct VirtualIPService {
             ManagedAddress(
                 $0, interface: settings.interface, isOwned: owned.contains("\($0.address)"), host: host, log: log)
         }
+        if let warning = configuration.warning { log.warning("\(warning)") }
         if let claim = VirtualIPClaim(saved?["claim"]) { accept(claim) }
     }
 
@@ -77,6 +79,7 @@ struct VirtualIPService {
             let network = VirtualIPNetwork()
             for index in addresses.indices { addresses[index].refresh(network) }
             (nextRefresh, savedState) = (time.now + ManagedAddress.announcementInterval, nil)
+            serviceManager?.notify("WATCHDOG=1")
         }
         let tenure = VirtualIPTenure(claim, postmasterExitedAt: postmasterExitedAt, at: time.now)
         for index in addresses.indices { addresses[index].acquireIfRequired(by: tenure) }
@@ -135,6 +138,8 @@ struct VirtualIPService {
     private mutating func saveState() {
         var status = VirtualIPServiceStatus(updatedAt: Moment(nanoseconds: 0), errors: addresses.compactMap(\.error))
         for managed in addresses { status.conflicts["\(managed.virtualIP.address)"] = managed.conflictingHost }
+        status.isLinkDown = addresses.contains { $0.linkError != nil }
+        status.warning = configuration.warning
         var state = status.json
         state["claim"] = claim?.json
         state["owned"] = JSON(strings: addresses.filter(\.isOwned).map { "\($0.virtualIP.address)" })

@@ -50,6 +50,7 @@ enum DecisionInvariants {
             case .start(.primary): cycle.ruleState.isSwitchoverCancelled == true
             case .start(.standbyLeader): cycle.ruleState.role == .demoted
             case .start(.standby): cycle.ruleState.role == .demoted || cycle.ruleState.cloneJobAwaitingFirstStart != nil
+            case .activateRestoredData: cycle.observation.server == .stopped
             case .rewind: cycle.ruleState.role == .demoted
             case .follow(_, restart: false), .checkDivergence: true
             default: false

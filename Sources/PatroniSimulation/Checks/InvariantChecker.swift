@@ -21,6 +21,7 @@ struct InvariantChecker {
     private var unleasedPrimaryCheck: UnleasedPrimaryCheck
     private var frozenLeaderCheck = FrozenLeaderCheck()
     var switchoverCheck = SwitchoverCheck()
+    var operationCheck = OperationCheck()
     private var clusterPromotionCheck = ClusterPromotionCheck()
     /// The version that the `/sync` key had when the cluster was demoted to a standby cluster.
     private var syncVersionAtClusterDemotion: KeyVersion?
@@ -203,6 +204,14 @@ struct InvariantChecker {
         case ClusterKey.history: historyChanged(world, world.dcs.cluster)
         case ClusterKey.initialize: initializeChanged(world, world.dcs.cluster.initialize)
         case ClusterKey.failover: failoverRequestChanged(world, world.dcs.cluster.failover)
+        case ClusterKey.operation: operationCheck.claimChanged(world.dcs.cluster.claim, world)
+        case ClusterKey.upgrade:
+            systemIdentifier =
+                operationCheck.planChanged(world.dcs.cluster.upgrade, world)?.systemIdentifier ?? systemIdentifier
+        // A restore discards commits and timelines on purpose.
+        case ClusterKey.restore where operationCheck.planChanged(world.dcs.cluster.restore, world) != nil:
+            world.postgresServers.withdrawDurabilityGuarantees()
+            lastPromotionInTimelineHistory = nil
         default: break
         }
     }
@@ -315,6 +324,7 @@ struct InvariantChecker {
 
     mutating func recordPromotionRequest(_ world: SimulationWorld, _ agentProcess: SimulatedAgentProcess) {
         promotionRequestTimes[agentProcess.memberIndex] = world.now
+        operationCheck.checkNewPrimary(ServerID(agentProcess.memberIndex), world)
     }
 
     /// Part of invariant 1: an agent must not resume a suspended primary without a valid lease. The primary was
@@ -343,7 +353,7 @@ struct InvariantChecker {
     }
 
     private mutating func checkConvergence(_ world: SimulationWorld) {
-        let problem = ClusterHealth.problem(in: world)
+        let problem = ClusterHealth.problem(in: world) ?? OperationCheck.unfinishedOperation(in: world)
         if problem == nil {
             if convergedAt == nil, let faultsEndedAt {
                 convergedAt = world.now
@@ -357,9 +367,10 @@ struct InvariantChecker {
         }
     }
 
-    /// Invariant 4: the cluster is healthy at the end.
+    /// Invariants 17 and 4: at the end, all operations have ended and the cluster is healthy.
     func checkFinalState(_ world: SimulationWorld) {
-        guard convergedAt == nil, let problem = ClusterHealth.problem(in: world) else { return }
-        world.recordViolation(.clusterRecovers, problem)
+        guard convergedAt == nil else { return }
+        if let rest = OperationCheck.unfinishedOperation(in: world) { world.recordViolation(.operationsEnd, rest) }
+        if let problem = ClusterHealth.problem(in: world) { world.recordViolation(.clusterRecovers, problem) }
     }
 }

@@ -15,6 +15,10 @@ enum Invariant: Int, CaseIterable {
     case primarySurvivesDCSRestore
     case commitsSurviveSiteLoss
     case switchoverLosesNoCommit
+    case oneOperation
+    case replacedDataNeverLeads
+    case endedOperationNeverCommits
+    case operationsEnd
 }
 
 struct InvariantViolation {

@@ -103,7 +103,8 @@ extension SimulationWorld {
             trace.log(now, .dcs, value.map { "the leader key is \($0)'s" } ?? "the leader key is gone")
         case ClusterKey.sync: trace.log(now, .dcs, "sync: \(dcs.cluster.sync.json.text())")
         case ClusterKey.initialize: trace.log(now, .dcs, "initialize: \(dcs.cluster.initialize.traceText)")
-        case ClusterKey.configuration, ClusterKey.failover, ClusterKey.history, ClusterKey.successors:
+        case ClusterKey.configuration, ClusterKey.failover, ClusterKey.history, ClusterKey.successors,
+            ClusterKey.restore, ClusterKey.upgrade, ClusterKey.operation:
             trace.log(now, .dcs, "\(event.key): \(value ?? "")")
         default: break
         }

@@ -42,6 +42,10 @@ final class SimulatedAgentProcess {
     var isInMaintenanceMode = false
     /// When the agent made its first decision. By then it has checked whether PostgreSQL is running.
     var firstDecisionTime: Moment?
+    /// The DCS state of the agent's last decision.
+    var lastObservedCluster: Cluster?
+    /// The claim that only this process sees, with a deliberate bug.
+    var privateClaim: ClusterOperation?
     /// Whether the operator is stopping the agent.
     var isShutdownRequested = false
     /// The owner of `synchronous_standby_names`, as in the real configuration writer.

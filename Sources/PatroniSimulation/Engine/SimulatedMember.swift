@@ -30,6 +30,7 @@ struct SimulatedMember {
     var isUnconfirmedClone = false
     /// The copy of the data directory that a fault will restore.
     var backup: ModelDataDirectory?
+    var stagedData: [ClusterOperation.Kind: ModelStagedData] = [:]
     /// The number of active faults that stall or slow down the WAL receiver.
     var receptionFaultCount = 0
     /// The lease that the previous agent process saved, so that a restarted agent can load it.
@@ -84,6 +85,11 @@ struct SimulatedMember {
         (isReservedForClone, isAgentEnabled) = (plan.isReservedForClone, !plan.isReservedForClone)
         clock = plan.clock
         tags = plan.tags
+    }
+
+    /// Removes the files that the agent keeps in the data directory.
+    mutating func removeStateFiles() {
+        (savedConfiguration, seal, lastSeenDCSState, persistedLease, isUnconfirmedClone) = (nil, nil, nil, nil, false)
     }
 
     static func name(_ index: Int) -> MemberName { names[index] }

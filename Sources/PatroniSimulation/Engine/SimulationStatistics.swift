@@ -12,6 +12,9 @@ struct SimulationStatistics {
     var baseBackups = 0
     var fencings = 0
     var promotions = 0
+    var operationSteps = 0
+    var committedPlans = 0
+    var dcsRollbacks = 0
     var traceHash: UInt64 = 0
     /// The longest time from the end of all faults until the cluster had a leader that all other members followed.
     var longestRecovery: Duration = .zero
@@ -28,6 +31,9 @@ struct SimulationStatistics {
         baseBackups += other.baseBackups
         fencings += other.fencings
         promotions += other.promotions
+        operationSteps += other.operationSteps
+        committedPlans += other.committedPlans
+        dcsRollbacks += other.dcsRollbacks
         traceHash ^= other.traceHash
         longestRecovery = max(longestRecovery, other.longestRecovery)
     }

@@ -34,6 +34,8 @@ final class SimulationWorld: @unchecked Sendable {
     var postgresServers: ModelPostgresServers
     var members: [SimulatedMember]
     var agentProcesses: [SimulatedAgentProcess] = []
+    /// The elements of ``agentProcesses`` that are an operator's commands instead of agents.
+    var commandProcesses: [SimulatedAgentProcess] = []
     var dcsFaults = ModelDCSFaults()
     /// The number of faults that have started and not ended.
     var activeFaults = 0
@@ -259,4 +261,6 @@ enum TriggerEvent: Hashable {
     /// Commits wait for fewer or different synchronous standbys than before.
     case synchronousStandbyDropped(Int)
     case serverStarted(Int)
+    /// The cluster operations of this run have reached their nth step.
+    case operationStep(Int)
 }

@@ -1,5 +1,6 @@
 // The textual descriptions of faults and operator commands.
 
+import PatroniClusterModel
 import PatroniSupport
 
 extension Fault {
@@ -36,7 +37,10 @@ extension Fault {
         case .clonedHost(let member, let offline):
             "a clone of \(name(member))'s host runs" + (offline > .zero ? ", offline for \(offline.inSeconds) s" : "")
         case .otherClusterAtPeerAddresses(let member): "\(name(member)) reaches another cluster at its peers' addresses"
-        case .dcsRestore: "a backup of the DCS ages"
+        case .dcsRestore, .dcsRollback: "a backup of the DCS ages"
+        case .commandCrash: "the operator's commands are killed"
+        case .commandFreeze: "the operator's commands are frozen"
+        case .abortRequest: "a request to cancel the plan"
         case .stalledReplay(let member): "\(name(member))'s replay stalls"
         case .slowReception(let member, let rate): "\(name(member)) receives \(rate) bytes of WAL per second"
         case .restoredReplica(let member): "a backup of \(name(member)) ages"
@@ -57,6 +61,7 @@ extension OperatorCommand {
         case .failover(let candidate): "failover to \(name(candidate))"
         case .restart(let member): "restart \(name(member))"
         case .reinitialize(let member, let force): "reinit \(name(member))\(force ? ", force" : "")"
+        case .operation(let kind, let host): "\(kind.name), from \(name(host))'s host"
         case .pause: "pause"
         case .resume: "resume"
         case .configure(let values): "configure \(values.text())"

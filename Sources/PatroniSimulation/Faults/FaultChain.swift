@@ -64,7 +64,9 @@ extension Fault {
         case .lostRequests(let role, let percent): .lostRequests(member(role), percent: percent)
         case .lostResponses(let role, let percent): .lostResponses(member(role), percent: percent)
         case .delayedDCSWrites(let role, let extra): .delayedDCSWrites(member(role), extra)
-        case .dcsOutage, .slowDCS, .hungDCSServer, .remoteSitePartition, .dcsRestore: self
+        case .dcsOutage, .slowDCS, .hungDCSServer, .remoteSitePartition, .dcsRestore, .commandCrash, .commandFreeze,
+            .abortRequest, .dcsRollback:
+            self
         case .siteLoss(let role): .siteLoss(member(role))
         case .sitePartition(let role): .sitePartition(member(role))
         case .clonedHost(let role, let offline): .clonedHost(member(role), offline: offline)
@@ -95,6 +97,7 @@ extension TriggerEvent {
         case .standbyNamesSet(let role): .standbyNamesSet(member(role))
         case .synchronousStandbyDropped(let role): .synchronousStandbyDropped(member(role))
         case .serverStarted(let role): .serverStarted(member(role))
+        case .operationStep: self
         }
     }
 }

@@ -31,6 +31,8 @@ struct SimulationPlan {
     var dcsFaultChain: FaultChain?
     /// A cloned host, a reused address, a restored DCS, a restart with unreplayed WAL or the loss of the primary's site.
     var incidentFaultChain: FaultChain?
+    /// The faults that start at a step of a cluster operation.
+    var operationFaultChains: [FaultChain] = []
     /// Whether a cloned host keeps running after the original host has lost the leader lock.
     var keepsClonedHostRunning = false
     /// Whether the application writes nothing, so that the leader has no new LSN to publish.
@@ -93,6 +95,8 @@ enum SimulationMode: String, CaseIterable {
     /// Like `mixedInShorterTime`, but each run also has a situation in which commits depend on the code around the
     /// rules, such as a switchover to a slow replica.
     case commits
+    /// Two or three cluster operations overlap, and faults occur at their steps.
+    case operations
     /// There are no faults.
     case noFaults = "calm"
 }
@@ -168,6 +172,12 @@ enum Fault: Hashable {
     case siteLoss(Int)
     /// This member's site is separated from all other sites.
     case sitePartition(Int)
+    /// The commands that are driving cluster operations are killed or frozen.
+    case commandCrash, commandFreeze
+    /// An operator cancels the restore or major upgrade, at a moment that other faults determine.
+    case abortRequest
+    /// Like ``dcsRestore(_:)``, but without an outage, and even if an operation has stopped the primary.
+    case dcsRollback
 }
 
 /// The commands that a simulated operator can issue.
@@ -187,4 +197,6 @@ enum OperatorCommand: Hashable {
     case promoteCluster
     /// The cluster becomes a standby of the other site, or of an archive.
     case demoteCluster(toRemote: Bool)
+    /// Runs the command for a cluster operation on a member's host.
+    case operation(ClusterOperation.Kind, on: Int)
 }

@@ -17,7 +17,9 @@ extension SimulationWorld {
         }
         if plan.hasRemoteSite { startRemote() }
         for planned in plan.faults { schedule(at: startMoment + planned.start) { self.startOrAwaitTrigger(planned) } }
-        for chain in [plan.faultChain, plan.dcsFaultChain, plan.incidentFaultChain].compactMap(\.self) {
+        for chain in [plan.faultChain, plan.dcsFaultChain, plan.incidentFaultChain].compactMap(\.self)
+            + plan.operationFaultChains
+        {
             schedule(at: startMoment + chain.start) { self.begin(chain) }
         }
         for planned in plan.commands { schedule(at: startMoment + planned.at) { self.execute(planned.command) } }
@@ -94,6 +96,10 @@ extension SimulationWorld {
         case .switchoverRequest(let member): if isOn, dcs.cluster.leader != nil { execute(.switchover(to: member)) }
         case .restartRequest(let member): if isOn { execute(.restart(member)) }
         case .remoteSitePartition: setBlocked(members.indices.flatMap(remoteLinks), isOn)
+        case .commandCrash: if isOn { killCommands() }
+        case .commandFreeze: setCommandsFrozen(isOn)
+        case .abortRequest: if isOn { abortOperation() }
+        case .dcsRollback: if isOn { dcsFaults.backup = dcs } else { rollBackDCS() }
         case .siteLoss(let member): setSiteDown(of: member, isPoweredOff: true, isOn)
         case .sitePartition(let member): setSiteDown(of: member, isPoweredOff: false, isOn)
         }

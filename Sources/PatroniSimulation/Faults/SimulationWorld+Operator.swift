@@ -23,6 +23,7 @@ extension SimulationWorld {
         case .configure(let values): patchConfiguration(values)
         case .setTags(let member, let tags): setTags(member, tags)
         case .stopAgent(let member, let delay): stopAgent(member, startAfter: delay)
+        case .operation(let kind, let host): startOperation(kind, on: host)
         case .promoteCluster: promoteCluster()
         case .demoteCluster(let toRemote): demoteCluster(toRemote: toRemote)
         }

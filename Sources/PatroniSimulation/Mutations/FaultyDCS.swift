@@ -98,14 +98,38 @@ struct FaultyDCS: DCSClient {
         return bug == .bootstrapsAfterLosingRace ? .written(nil) : outcome
     }
 
-    // MARK: Forwarded operations
+    private func corrupting(_ cluster: Cluster) -> Cluster {
+        var cluster = cluster
+        switch bug {
+        case .keepsClaimsPrivate: cluster.claim = world.agentProcesses[agentProcessID].privateClaim
+        case .ignoresPlanVersions: cluster.planVersions = nil
+        case .ignoresPlansOfOtherMembers where cluster.restore?.leader ?? name != name:
+            (cluster.restore, cluster.planVersions) = (nil, nil)
+        default: break
+        }
+        return cluster
+    }
 
     func readCluster(by deadline: Moment) async throws(DCSError) -> Cluster {
-        try await inner.readCluster(by: deadline)
+        corrupting(try await inner.readCluster(by: deadline))
     }
+
     func readLatestCluster(by deadline: Moment) async throws(DCSError) -> Cluster {
-        try await inner.readLatestCluster(by: deadline)
+        corrupting(try await inner.readLatestCluster(by: deadline))
     }
+
+    func write<Value: OperationKeyValue>(_ value: Value, over last: Value?, by deadline: Moment) async -> WriteOutcome {
+        if bug == .keepsClaimsPrivate, let claim = value as? ClusterOperation {
+            world.agentProcesses[agentProcessID].privateClaim = claim
+            return .written(nil)
+        }
+        let outcome = await inner.write(value, over: last, by: deadline)
+        return outcome.isWritten && [.ignoresPlanVersions, .ignoresPlansOfOtherMembers].contains(bug)
+            ? .written(nil) : outcome
+    }
+
+    // MARK: Forwarded operations
+
     func publishMember(_ value: JSONObject, by deadline: Moment) async -> WriteOutcome {
         await inner.publishMember(value, by: deadline)
     }
@@ -120,15 +144,6 @@ struct FaultyDCS: DCSClient {
         -> WriteOutcome
     {
         await inner.writeHistory(history, over: last, by: deadline)
-    }
-    /// Always fails, because the simulator does not model restores.
-    func writeRestore(_ plan: ClusterRestore, over last: ClusterRestore?, by deadline: Moment) async -> WriteOutcome {
-        .unknown(DCSError(.unavailable, "\(dcsType) keeps no plans of restores"))
-    }
-
-    /// Always fails, because the simulator does not model major upgrades.
-    func writeUpgrade(_ plan: MajorUpgrade, over last: MajorUpgrade?, by deadline: Moment) async -> WriteOutcome {
-        .unknown(DCSError(.unavailable, "\(dcsType) keeps no plans of upgrades"))
     }
     func writeFailsafe(_ members: [MemberName: String], by deadline: Moment) async -> WriteOutcome {
         await inner.writeFailsafe(members, by: deadline)

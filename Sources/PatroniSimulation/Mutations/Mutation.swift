@@ -137,13 +137,19 @@ enum InjectedBug: Sendable, Equatable {
     case forgetsStandbyNamesAtAgentStart
     /// A primary that starts during a DCS outage waits for no standby.
     case startsAsynchronouslyWithoutDCS
+    /// Each process has an `operation` key of its own.
+    case keepsClaimsPrivate
+    /// A member does not read a restore plan that another member executes.
+    case ignoresPlansOfOtherMembers
+    /// The key versions of the plans are not compared with those that a member has seen before.
+    case ignoresPlanVersions
 }
 
 extension Mutation {
     package static let all: [Mutation] =
         leaderRaceMutations + leadershipMutations + synchronousReplicationMutations + sealedFailoverMutations
         + asyncSealedFailoverMutations + maintenanceModeMutations + rejoinMutations + dcsServerMutations
-        + incidentMutations + commitMutations
+        + incidentMutations + commitMutations + operationMutations
 
     /// The names of the mutations that the simulator does not detect. Either another safeguard masks the bug, or no
     /// known run has the required timing. They do not count towards the simulator's coverage.

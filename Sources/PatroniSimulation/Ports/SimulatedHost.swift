@@ -113,6 +113,7 @@ struct SimulatedAgentObserver: AgentObserver {
         own.firstDecisionTime = own.firstDecisionTime ?? world.now
         own.isInMaintenanceMode = cycle.observation.settings.isPaused
         world.members[own.memberIndex].wasInMaintenanceMode = own.isInMaintenanceMode
+        if case .cluster(let cluster) = cycle.observation.dcs { own.lastObservedCluster = cluster }
         if verdict.decision.isEndOfCycle { world.statistics.haCycleCount += 1 }
         world.trace.addToHash(world.now, .member(own.memberIndex), named: verdict.ruleName)
         DecisionInvariants.check(world, own, verdict, cycle)

@@ -93,9 +93,12 @@ struct SimulatedKeyServer: KeyServer {
 
     func write(_ write: KeyWrite, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeyWriteResult {
         let (world, member) = (world, agentProcess.memberIndex)
-        let isDelayable = [ClusterKey.failover, ClusterKey.configuration, ClusterKey.sync, ClusterKey.successors]
-            .contains(
-                write.conditionKey)
+        let isDelayable = [
+            ClusterKey.failover, ClusterKey.configuration, ClusterKey.sync, ClusterKey.successors, ClusterKey.restore,
+            ClusterKey.upgrade, ClusterKey.operation,
+        ]
+        .contains(
+            write.conditionKey)
         defer { fireTriggers(write) }
         let written = try await request(
             by: deadline, detour: isDelayable ? world.dcsFaults.writeDelayByMember[member] ?? .zero : .zero

@@ -30,6 +30,7 @@ extension SimulatedServer {
         case .standby(let upstream): role = .standby(of: server(for: upstream))
         }
         try checkJobToken(asPrimary: role == .primary)
+        if role == .primary { world.invariantChecker.operationCheck.checkNewPrimary(id, world) }
         try await launch(role, timeout: timeout)
     }
 

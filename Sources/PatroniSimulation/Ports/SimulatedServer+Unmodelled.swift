@@ -4,7 +4,6 @@ import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniPorts
 import PatroniSupport
-import SystemPackage
 
 extension SimulatedServer {
     func probeWrite(_ kind: WriteProbeKind, by deadline: Moment) async -> WriteReport? { nil }
@@ -27,26 +26,4 @@ extension SimulatedServer {
     func preserveLostWAL(comparedWith leader: Upstream) async {}
     func divergedWALRecords(by deadline: Moment) async -> [DivergedWAL] { [] }
     func lostChanges(by deadline: Moment) async -> [LostChanges] { [] }
-
-    // MARK: major upgrades
-
-    private static let upgradeFailure = JobFailure("this server cannot be upgraded")
-
-    func checkUpgrade(_ request: UpgradeRequest, by deadline: Moment) async -> UpgradeReport {
-        UpgradeReport([UpgradeFinding(.blocking, Self.upgradeFailure.explanation)])
-    }
-    func prepareUpgrade(
-        _ request: UpgradeRequest, lastTimeline: Timeline?, by deadline: Moment
-    ) async throws(JobFailure) { throw Self.upgradeFailure }
-    func runPgUpgrade(by deadline: Moment) async throws(JobFailure) -> PgUpgradeResult { throw Self.upgradeFailure }
-    func activateUpgradedCluster() async throws(JobFailure) {}
-    func rollBackUpgrade() async throws(JobFailure) {}
-    func recoverInterruptedUpgrade() async {}
-    func analyze(by deadline: Moment) async throws(JobFailure) {}
-    func findBinaries(_ request: UpgradeRequest, by deadline: Moment) async throws(JobFailure) -> FilePath? { nil }
-    func useBinaries(in directory: FilePath) async throws(JobFailure) {}
-    func cloneUpgradedCluster(
-        from leader: Member, _ plan: MajorUpgrade, deletion: OldDataDeletion
-    ) async throws(JobFailure) -> UpgradedCloneResult { throw Self.upgradeFailure }
-    func deletePreUpgradeData() async {}
 }

@@ -92,6 +92,11 @@ struct SimulatedServer: AllServerCapabilities {
             slotLSNs: status.loginRefusal == nil ? world.postgresServers.slotPositions(of: id) : [:],
             timelineOrigin: world.postgresServers.timelineStart(of: id))
         (look.hasPromotionRequest, look.isSuspended) = (isPromoting, world.members[member].isSuspended)
+        if case .converted(let identifier)? = world.members[member].stagedData[.upgrade]?.state {
+            (look.directory, look.stagedUpgradedClusterID) = (
+                .inaccessible("an upgrade is being completed"), identifier
+            )
+        }
         look.isUnconfirmedClone = world.members[member].isUnconfirmedClone
         return look
     }

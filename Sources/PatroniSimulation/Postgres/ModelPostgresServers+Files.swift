@@ -10,8 +10,7 @@ extension ModelPostgresServers {
         advance(to: moment)
         guard servers[id.index].files == nil else { throw ModelFailure("the data directory is not empty") }
         servers[id.index].hasIncompleteBaseBackup = false
-        databaseCount += 1
-        guard let identifier = SystemIdentifier("\(7_000_000_000_000_000_000 + databaseCount)") else { return }
+        guard let identifier = newSystemIdentifier() else { return }
         let start = LSN(0x100_0000)
         let writer = newPromotionID()
         servers[id.index].files = ModelDataDirectory(
@@ -21,6 +20,11 @@ extension ModelPostgresServers {
         servers[id.index].ownPromotionID = writer
         servers[id.index].oldestRetainedLSN = start
         servers[id.index].lsnHistory.reset(at: now, start)
+    }
+
+    mutating func newSystemIdentifier() -> SystemIdentifier? {
+        databaseCount += 1
+        return SystemIdentifier("\(7_000_000_000_000_000_000 + databaseCount)")
     }
 
     /// Starts a base backup. The directory is unusable until it finishes.
@@ -36,24 +40,27 @@ extension ModelPostgresServers {
     package mutating func finishBaseBackup(on id: ServerID, from source: ServerID, at moment: Moment)
         throws(ModelFailure)
     {
-        advance(to: moment)
-        guard isReachable(source, from: id), let otherState = servers[source.index].files else {
-            throw ModelFailure("the server to copy from does not answer")
-        }
-        guard servers[id.index].hasIncompleteBaseBackup, servers[id.index].canWriteToDisk,
-            servers[source.index].canWriteToDisk
-        else {
-            throw ModelFailure("the copy can't be written")
-        }
-        var files = otherState
-        files.hasBackupLabel = true
-        files.replayed = otherState.checkpoint
-        files.minimumRecoveryEnd = otherState.wal.end
-        files.minimumRecoveryTimeline = otherState.wal.timeline
+        let files = try baseBackup(of: source, for: id, at: moment)
+        guard servers[id.index].hasIncompleteBaseBackup else { throw ModelFailure("the copy can't be written") }
         installDataDirectory(files, on: id.index, retainingWALFrom: servers[source.index].oldestRetainedLSN)
     }
 
-    private mutating func installDataDirectory(
+    mutating func baseBackup(of source: ServerID, for id: ServerID, at moment: Moment) throws(ModelFailure)
+        -> ModelDataDirectory
+    {
+        advance(to: moment)
+        guard isReachable(source, from: id), var files = servers[source.index].files else {
+            throw ModelFailure("the server to copy from does not answer")
+        }
+        guard servers[id.index].canWriteToDisk, servers[source.index].canWriteToDisk else {
+            throw ModelFailure("the copy can't be written")
+        }
+        (files.hasBackupLabel, files.replayed) = (true, files.checkpoint)
+        (files.minimumRecoveryEnd, files.minimumRecoveryTimeline) = (files.wal.end, files.wal.timeline)
+        return files
+    }
+
+    mutating func installDataDirectory(
         _ files: ModelDataDirectory, on index: Int, retainingWALFrom keptFrom: LSN
     ) {
         servers[index].files = files

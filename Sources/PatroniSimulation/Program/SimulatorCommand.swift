@@ -63,11 +63,15 @@ extension SimulationStatistics {
     func summaryLine(elapsedSeconds: Double, cpuSeconds: Double) -> String {
         let hours = simulatedTime.inSeconds / 3600
         let rate = cpuSeconds > 0 ? hours / (cpuSeconds / 60) : 0
+        let operations =
+            operationSteps == 0
+            ? ""
+            : "\(operationSteps) operation steps, \(committedPlans) committed plans, \(dcsRollbacks) DCS rollbacks, "
         return """
             \(runCount) histories, \((hours * 10).rounded() / 10) cluster-hours, \(haCycleCount) HA cycles, \
             \(events) events, \(executorJobs) jobs, \(faults) faults, \(operatorCommandCount) commands, \
             \(promotions) promotions, \(baseBackups) base backups, \(fencings) fencings, \(agentHalts) agent halts, \
-            longest recovery \(longestRecovery.inSeconds.rounded()) s; \((elapsedSeconds * 10).rounded() / 10) s, \
+            \(operations)longest recovery \(longestRecovery.inSeconds.rounded()) s; \((elapsedSeconds * 10).rounded() / 10) s, \
             \((cpuSeconds * 10).rounded() / 10) CPU seconds, \(rate.rounded()) cluster-hours per CPU minute; \
             trace \(String(traceHash, radix: 16))
             """

@@ -125,7 +125,17 @@ extension IntegrationTests {
             }
         }
 
-        @Test func `a switchover that is requested during the upgrade is cancelled`() async throws {
+        @Test(arguments: StoreKind.shared.filter { $0 != .etcd3 } + [.embedded, .kubernetes])
+        func `an upgrade, a restore and its undo work on every DCS`(_ store: StoreKind) async throws {
+            try await UpgradeScenario.with(members: 2, store: store) { scenario in
+                let result = try await scenario.upgrade()
+                #expect(result.succeeded, "\(result)")
+                try await scenario.expectAllRows(on: 17)
+            }
+            try await IntegrationTests.RestoreUnderWrites().run(on: store)
+        }
+
+        @Test func `after a switchover during the preparation, the new leader performs the upgrade`() async throws {
             try await UpgradeScenario.with(members: 2) { scenario in
                 let leader = scenario.cluster.members[0]
                 async let watched = scenario.upgrade()
@@ -133,7 +143,7 @@ extension IntegrationTests {
                 _ = try await leader.control("switchover --leader pg0 --candidate pg1 --force")
                 #expect(try await watched.succeeded)
                 try await scenario.expectAllRows(on: 17)
-                #expect(try await leader.timeline() == 2)
+                #expect(try await scenario.cluster.waitForLeader() !== leader)
             }
         }
 

@@ -10,7 +10,7 @@ extension ClusterRestore {
     /// A restore that alpha has staged on timeline 3.
     fileprivate static var staged: ClusterRestore {
         var plan = ClusterRestore(RestoreRequest(to: .lsn(LSN(50))), of: .ours, at: .noon, after: nil)
-        plan.startAttempt(by: "alpha")
+        plan = plan.startingAttempt(by: "alpha")
         (plan.step, plan.timeline) = (.stop, Timeline(3))
         return plan
     }
@@ -98,7 +98,7 @@ extension Observation {
             "a member that was down is reinitialized even after a later restore has failed",
             .stoppedStandby.restored.cluster {
                 $0.restore = ClusterRestore(RestoreRequest(to: .latest), of: .ours, at: .noon, after: $0.restore)
-                $0.restore?.fail("no space")
+                $0.restore?.step = .failed
             }, fires: "restoring/reinitialize", then: .begins(.reinitialize(from: .leader("alpha")))),
         Row(
             "not immediately after a failure", .stoppedStandby.restored,
@@ -167,13 +167,9 @@ extension Observation {
         #expect(ClusterRestore(stored: "{\"step\": \"stop\"}") == nil)
     }
 
-    @Test func `a takeover invalidates the staged data, and repeated interruptions fail the restore`() {
-        var plan = ClusterRestore.staged
-        plan.reassign(to: "beta")
+    @Test func `a takeover invalidates the staged data`() {
+        let plan = ClusterRestore.staged.reset()
         #expect(plan.step == .prepare && plan.timeline == nil && !plan.isSameAttempt(as: .staged))
-        for _ in 1..<ClusterRestore.maximumAttempts { plan.startAttempt(by: "beta") }
-        #expect(plan.step == .prepare)
-        plan.startAttempt(by: "beta")
-        #expect(plan.step == .failed && plan.switches.isEmpty)
+        #expect(!plan.startingAttempt(by: "alpha").isSameAttempt(as: .staged))
     }
 }

@@ -22,9 +22,10 @@ import Testing
 
     /// An upgrade from the system identifier `foreign` to `ours`.
     private static func upgrade(_ step: MajorUpgrade.Step) -> MajorUpgrade {
-        let plan = MajorUpgrade(UpgradeRequest(version: 17, binDirectory: nil)).advanced(to: step)
-        return plan.hasReplacedOldDatabase
-            ? plan.activatingDatabase(.ours, insteadOf: .foreign).advanced(to: step) : plan
+        var plan = MajorUpgrade(UpgradeRequest(version: 17, binDirectory: nil))
+        plan.step = step
+        if plan.isCommitted { (plan.oldSystemIdentifier, plan.newSystemIdentifier) = (.foreign, .ours) }
+        return plan
     }
 
     private func cluster(
@@ -36,7 +37,7 @@ import Testing
             ClusterKey.configuration: StoredKey(value: "{}", version: KeyVersion(1)),
         ]
         keys[ClusterKey.restore] = restore.map { StoredKey(value: $0.storedText, version: KeyVersion(version)) }
-        keys[ClusterKey.upgrade] = upgrade.map { StoredKey(value: $0.json.text(), version: KeyVersion(version)) }
+        keys[ClusterKey.upgrade] = upgrade.map { StoredKey(value: $0.storedText, version: KeyVersion(version)) }
         return Cluster(keys: keys)
     }
 

@@ -15,21 +15,25 @@ extension Observation {
 @Suite("A major upgrade") struct UpgradingTests {
     static let rows: [Row] = [
         Row(
-            "the primary brings the database to the new version", .primary.upgrade { $0 }, fires: "upgrading/convert",
-            then: .begins(.majorUpgrade)),
+            "the primary keeps leading while it prepares the new cluster", .primary.upgrade { $0 },
+            fires: "holding-the-lock/no-action", then: .settles(.leading)),
         Row(
-            "whichever member leads by now",
-            .standby.server(.primary()).ledBy("beta").upgrade { $0.advanced(to: .runPgUpgrade) },
+            "it converts the database once the new cluster is prepared", .primary.upgrade { $0.advanced(to: .stop) },
             fires: "upgrading/convert", then: .begins(.majorUpgrade)),
         Row(
-            "not in maintenance mode", .primary.paused.upgrade { $0 }, fires: "holding-the-lock/no-action",
-            then: .settles(.leading)),
+            "another leader does not continue the attempt of the former leader",
+            .standby.server(.primary()).ledBy("beta").upgrade { $0.advanced(to: .convert) },
+            fires: "holding-the-lock/no-action", then: .settles(.leading)),
         Row(
-            "nor after it has failed", .primary.upgrade { $0.markedAsFailed(because: "no space") },
+            "not in maintenance mode", .primary.paused.upgrade { $0.advanced(to: .stop) },
             fires: "holding-the-lock/no-action",
             then: .settles(.leading)),
         Row(
-            "standbys follow meanwhile, and serve readers", .standby.upgrade { $0.advanced(to: .runPgUpgrade) },
+            "nor after it has failed", .primary.upgrade { $0.advanced(to: .failed, problem: "no space") },
+            fires: "holding-the-lock/no-action",
+            then: .settles(.leading)),
+        Row(
+            "standbys follow meanwhile, and serve readers", .standby.upgrade { $0.advanced(to: .convert) },
             fires: "following/streams", then: .settles(.following(leader: "alpha"))),
         Row(
             "a standby with the old database copies the new primary", .standby.upgraded, fires: "upgrading/copy-anew",

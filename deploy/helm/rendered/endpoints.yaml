@@ -1,4 +1,73 @@
-# Rendered by scripts/render-charts from chart 5849331751377a46
+# Rendered by scripts/render-charts from chart 6be3ba611e6fc183
+---
+# Source: patroni/templates/apply-dcs.yaml
+# Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
+# pod. The pod is not a member, and therefore has none of the cluster's labels.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: 'demo-dcs-9e537552'
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+spec:
+  backoffLimit: 10
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: patroni-dcs
+      annotations:
+        patroni/dcs: "a5db52e8d65a1886"
+    spec:
+      restartPolicy: OnFailure
+      serviceAccountName: "demo"
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 999
+        runAsGroup: 999
+        fsGroup: 999
+        # Not at every start: on a large volume that takes minutes.
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+      - name: patronictl
+        image: "patroni:latest"
+        imagePullPolicy: "IfNotPresent"
+        command: [patronictl, edit-config, --force, --apply, /etc/patroni/dcs.json]
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities:
+            drop: [ALL]
+        env:
+        - name: PATRONICTL_CONFIG_FILE
+          value: /etc/patroni
+        - name: PATRONI_SCOPE
+          value: "demo"
+        - name: PATRONI_KUBERNETES_NAMESPACE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.namespace
+        - name: PATRONI_KUBERNETES_BYPASS_API_SERVICE
+          value: "true"
+        - name: PATRONI_KUBERNETES_USE_ENDPOINTS
+          value: "true"
+        - name: PATRONI_KUBERNETES_LABELS
+          value: '{application: patroni, cluster-name: demo}'
+        resources:
+          requests:
+            cpu: 10m
+            memory: 64Mi
+        volumeMounts:
+        - name: settings
+          mountPath: /etc/patroni
+      volumes:
+      - name: settings
+        secret:
+          secretName: 'demo-settings'
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -17,7 +86,6 @@ spec:
     matchLabels:
       application: patroni
       cluster-name: "demo"
-
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1
@@ -30,51 +98,6 @@ metadata:
     app.kubernetes.io/managed-by: "Helm"
     helm.sh/chart: "patroni-3.2.0"
 ---
-# Source: patroni/templates/secret.yaml
-apiVersion: v1
-kind: Secret
-metadata:
-  name: "demo"
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-  annotations:
-    # The volumes survive `helm uninstall`, so their passwords must survive it too.
-    helm.sh/resource-policy: keep
-type: Opaque
-stringData:
-  superuser-password: "s"
-  replication-password: "r"
-  restapi-password: "a"
-
----
-# Source: patroni/templates/settings.yaml
-# The *.yml files of this Secret override the image's configuration, in alphabetical order.
-apiVersion: v1
-kind: Secret
-metadata:
-  name: 'demo-settings'
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-  annotations:
-    patroni/cluster: '{"bypass":true,"lock":"store","podsService":"demo-pods","restapiUser":true,"store":"endpoints","tls":false}'
-type: Opaque
-stringData:
-  1-chart.yml: |
-    bootstrap:
-      dcs:
-        failsafe_mode: true
-  # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
-  # After a site switchover, reapplying standby_cluster would demote the primary.
-  dcs.json: "{\"failsafe_mode\":true}"
-
----
-# Source: patroni/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -96,7 +119,24 @@ rules:
   resources: [services]
   verbs: [create]
 ---
-# Source: patroni/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: "demo"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: "demo"
+subjects:
+- kind: ServiceAccount
+  name: "demo"
+  namespace: "databases"
+---
 # The API servers' addresses are in the namespace default. Without this permission, the agent disables bypass_api_service.
 # A namespace cannot contain a dot, so these names are unique for each release.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -119,26 +159,6 @@ rules:
   resourceNames: [kubernetes]
   verbs: [get]
 ---
-# Source: patroni/templates/rbac.yaml
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: "demo"
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: Role
-  name: "demo"
-subjects:
-- kind: ServiceAccount
-  name: "demo"
-  namespace: "databases"
----
-# Source: patroni/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
@@ -157,7 +177,25 @@ subjects:
 - kind: ServiceAccount
   name: "demo"
   namespace: "databases"
-
+---
+# Source: patroni/templates/secret.yaml
+apiVersion: v1
+kind: Secret
+metadata:
+  name: "demo"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+  annotations:
+    # The volumes survive `helm uninstall`, so their passwords must survive it too.
+    helm.sh/resource-policy: keep
+type: Opaque
+stringData:
+  superuser-password: "s"
+  replication-password: "r"
+  restapi-password: "a"
 ---
 # Source: patroni/templates/services.yaml
 # Routes clients to the primary.
@@ -177,7 +215,6 @@ spec:
     targetPort: 5432
     protocol: TCP
 ---
-# Source: patroni/templates/services.yaml
 # Routes clients to the replicas.
 apiVersion: v1
 kind: Service
@@ -201,7 +238,6 @@ spec:
     targetPort: 5432
     protocol: TCP
 ---
-# Source: patroni/templates/services.yaml
 # Gives every pod a DNS name.
 apiVersion: v1
 kind: Service
@@ -228,7 +264,6 @@ spec:
     targetPort: 8008
     protocol: TCP
 ---
-# Source: patroni/templates/services.yaml
 # Prevents garbage collection of the Endpoints of this name, which hold the dynamic configuration.
 apiVersion: v1
 kind: Service
@@ -241,7 +276,29 @@ metadata:
     helm.sh/chart: "patroni-3.2.0"
 spec:
   clusterIP: None
-
+---
+# Source: patroni/templates/settings.yaml
+# The *.yml files of this Secret override the image's configuration, in alphabetical order.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: 'demo-settings'
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+  annotations:
+    patroni/cluster: '{"bypass":true,"lock":"store","podsService":"demo-pods","restapiUser":true,"store":"endpoints","tls":false}'
+type: Opaque
+stringData:
+  1-chart.yml: |
+    bootstrap:
+      dcs:
+        failsafe_mode: true
+  # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
+  # After a site switchover, reapplying standby_cluster would demote the primary.
+  dcs.json: "{\"failsafe_mode\":true}"
 ---
 # Source: patroni/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -448,73 +505,3 @@ spec:
       resources:
         requests:
           storage: "5Gi"
-
----
-# Source: patroni/templates/apply-dcs.yaml
-# Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
-# pod. The pod is not a member, and therefore has none of the cluster's labels.
-apiVersion: batch/v1
-kind: Job
-metadata:
-  name: 'demo-dcs-9e537552'
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-spec:
-  backoffLimit: 10
-  template:
-    metadata:
-      labels:
-        app.kubernetes.io/name: patroni-dcs
-      annotations:
-        patroni/dcs: "a5db52e8d65a1886"
-    spec:
-      restartPolicy: OnFailure
-      serviceAccountName: "demo"
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 999
-        runAsGroup: 999
-        fsGroup: 999
-        # Not at every start: on a large volume that takes minutes.
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          type: RuntimeDefault
-      containers:
-      - name: patronictl
-        image: "patroni:latest"
-        imagePullPolicy: "IfNotPresent"
-        command: [patronictl, edit-config, --force, --apply, /etc/patroni/dcs.json]
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities:
-            drop: [ALL]
-        env:
-        - name: PATRONICTL_CONFIG_FILE
-          value: /etc/patroni
-        - name: PATRONI_SCOPE
-          value: "demo"
-        - name: PATRONI_KUBERNETES_NAMESPACE
-          valueFrom:
-            fieldRef:
-              fieldPath: metadata.namespace
-        - name: PATRONI_KUBERNETES_BYPASS_API_SERVICE
-          value: "true"
-        - name: PATRONI_KUBERNETES_USE_ENDPOINTS
-          value: "true"
-        - name: PATRONI_KUBERNETES_LABELS
-          value: '{application: patroni, cluster-name: demo}'
-        resources:
-          requests:
-            cpu: 10m
-            memory: 64Mi
-        volumeMounts:
-        - name: settings
-          mountPath: /etc/patroni
-      volumes:
-      - name: settings
-        secret:
-          secretName: 'demo-settings'

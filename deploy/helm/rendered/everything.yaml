@@ -1,6 +1,220 @@
-# Rendered by scripts/render-charts from chart 5849331751377a46
+# Rendered by scripts/render-charts from chart 6be3ba611e6fc183
+---
+# Source: patroni/templates/monitoring.yaml
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: "batman"
+  labels:
+    application: patroni
+    cluster-name: "batman"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+    prometheus: main
+spec:
+  selector:
+    matchLabels:
+      application: patroni
+      cluster-name: "batman"
+  podMetricsEndpoints:
+  - port: patroni
+    path: /metrics
+    interval: "1m"
+    scheme: https
+    tlsConfig:
+      ca:
+        secret:
+          name: "batman-tls"
+          key: ca.crt
+      serverName: "batman.databases.svc"
+---
+# Runbook: docs/why.md#alerts
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: "batman"
+  labels:
+    application: patroni
+    cluster-name: "batman"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+    prometheus: main
+spec:
+  groups:
+  - name: patroni
+    rules:
+    - alert: PatroniNoPrimary
+      expr: sum by (scope) (patroni_primary{namespace="databases",scope="batman"} + patroni_standby_leader{namespace="databases",scope="batman"}) == 0 or
+        absent(patroni_primary{namespace="databases",scope="batman"})
+      for: 1m
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'batman has no primary, or its primary is unreachable'}
+    - alert: PatroniTwoPrimaries
+      expr: sum by (scope) (patroni_primary{namespace="databases",scope="batman"}) > 1
+      for: 1m
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'Split-brain: more than one member of batman reports that it is the primary'}
+    - alert: PatroniFailsafe
+      expr: max by (scope) (patroni_failsafe_mode_is_active{namespace="databases",scope="batman"}) == 1
+      for: 1m
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'batman is in failsafe mode: the DCS is unreachable, and writes stop if any member becomes unreachable'}
+    - alert: PatroniSilent
+      expr: up{container="patroni",namespace="databases",pod=~"batman-[0-9]+"} == 0
+      for: 5m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'The agent at {{ $labels.instance }} is unreachable'}
+    - alert: PatroniStoreSilent
+      expr: time() - patroni_dcs_last_seen{namespace="databases",scope="batman"} > 60
+      for: 1m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: '{{ $labels.name }} in batman cannot reach the DCS'}
+    - alert: PatroniNoSynchronousStandby
+      expr: sum by (scope) (patroni_sync_standby{namespace="databases",scope="batman"} + patroni_quorum_standby{namespace="databases",scope="batman"}) == 0
+        and on (scope) patroni_sealed_failover_possible{namespace="databases",scope="batman"}
+      for: 2m
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'batman has no synchronous standby: a failover can lose data, or commits block in strict mode'}
+    - alert: PatroniWritesBlocked
+      expr: patroni_writes_blocked{namespace="databases",scope="batman"} == 1
+      for: 2m
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'New clients cannot write to batman'}
+    - alert: PatroniStopped
+      expr: patroni_postgres_running{namespace="databases",scope="batman"} == 0
+      for: 10m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'PostgreSQL is not running on {{ $labels.name }} in batman'}
+    - alert: PatroniMemberMissing
+      expr: (sum(patroni_postgres_running{namespace="databases",scope="batman"}) or vector(0))
+        < 5
+      for: 10m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'PostgreSQL is not running on all members of batman'}
+    - alert: PatroniReplicaNotStreaming
+      expr: patroni_postgres_streaming{namespace="databases",scope="batman"} == 0 and patroni_replica{namespace="databases",scope="batman"} == 1
+      for: 10m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'The replica {{ $labels.name }} in batman is not streaming'}
+    - alert: PatroniReplicaBehind
+      expr: max by (scope) (patroni_xlog_location{namespace="databases",scope="batman"}) - on (scope) group_right () patroni_xlog_replayed_location{namespace="databases",scope="batman"} > 5
+        and patroni_replica{namespace="databases",scope="batman"} == 1
+      for: 5m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'The replica {{ $labels.name }} in batman has high replay lag'}
+    - alert: PatroniChangesPrimaryOften
+      expr: changes(max by (scope) (patroni_postgres_timeline{namespace="databases",scope="batman"} > 0
+        and patroni_primary{namespace="databases",scope="batman"} + patroni_standby_leader{namespace="databases",scope="batman"} > 0)[1h:15s]) > 2
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'batman has had more than two failovers or switchovers in an hour'}
+    - alert: PatroniArchivingFails
+      expr: increase(pg_stat_archiver_failed_count{namespace="databases",pod=~"batman-[0-9]+"}[5m]) > 0 or max by (scope) (patroni_archive_failing{namespace="databases",scope="batman"}) == 1
+      for: 10m
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'WAL archiving is failing in batman, so WAL is filling the disk'}
+    - alert: PatroniBackupOverdue
+      expr: max by (scope) (patroni_backup_overdue{namespace="databases",scope="batman"}) == 1
+      for: 1h
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'batman has no recent usable backup'}
+    - alert: PatroniBackupProblem
+      expr: max by (scope, name) (patroni_backup_problems{namespace="databases",scope="batman"}) > 0
+      for: 30m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: '{{ $labels.name }} in batman reports a problem with backups or WAL archiving'}
+    - alert: PatroniVirtualIPUnavailable
+      expr: max by (scope) (patroni_virtual_ip_serving{namespace="databases",scope="batman"}) == 0
+      for: 1m
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'No member of batman serves its virtual IP'}
+    - alert: PatroniVirtualIPNotReady
+      expr: max by (scope, name) (patroni_virtual_ip_ready{namespace="databases",scope="batman"}) == 0
+      for: 5m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: '{{ $labels.name }} in batman cannot serve the virtual IP'}
+    - alert: PatroniPaused
+      expr: max by (scope) (patroni_is_paused{namespace="databases",scope="batman"}) == 1
+      for: 1h
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'batman is in maintenance mode, so automatic failover is disabled'}
+    - alert: PatroniPendingRestart
+      expr: patroni_pending_restart{namespace="databases",scope="batman"} == 1
+      for: 1d
+      labels: {severity: info, scope: "batman"}
+      annotations: {summary: 'A parameter change on {{ $labels.name }} in batman requires a PostgreSQL restart'}
+  - name: patroni-maintenance
+    rules:
+    - alert: PatroniEtcdNoQuorum
+      expr: max by (scope) (patroni_etcd_has_quorum{namespace="databases",scope="batman"}
+        and time() - patroni_maintenance_last_run_timestamp_seconds{namespace="databases",scope="batman"} < 300) == 0
+      for: 1m
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'The etcd cluster of batman has lost quorum, so no failover is possible'}
+    - alert: PatroniEtcdMemberDown
+      expr: max by (scope) (patroni_etcd_voters{namespace="databases",scope="batman"} - patroni_etcd_healthy_voters{namespace="databases",scope="batman"}
+        and time() - patroni_maintenance_last_run_timestamp_seconds{namespace="databases",scope="batman"} < 300) > 0
+      for: 5m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'An etcd member of batman is unhealthy or unreachable'}
+    - alert: PatroniCertificateNotRenewed
+      expr: max by (scope, node) (patroni_certificate_expiry_timestamp_seconds{namespace="databases",scope="batman"}) - time() < 110 * 86400
+      for: 10m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'The certificate of {{ $labels.node }} in batman is overdue for renewal'}
+    - alert: PatroniCertificateExpiring
+      expr: max by (scope, node) (patroni_certificate_expiry_timestamp_seconds{namespace="databases",scope="batman"}) - time() < 14 * 86400
+      for: 10m
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'The certificate of {{ $labels.node }} in batman expires within 14 days'}
+    - alert: PatroniMaintenanceFailing
+      expr: max by (scope, name) (time() - patroni_maintenance_last_run_timestamp_seconds{namespace="databases",scope="batman"} > 300
+        or patroni_maintenance_failing_jobs{namespace="databases",scope="batman"} > 0
+        or (patroni_version{namespace="databases",scope="batman"} unless patroni_maintenance_failing_jobs{namespace="databases",scope="batman"}) and on (scope) patroni_maintenance_failing_jobs{namespace="databases",scope="batman"})
+      for: 10m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'patroni-care on {{ $labels.name }} in batman is stopped or failing'}
+---
+# Source: patroni/templates/pgbouncer.yaml
+# Every member's PgBouncer routes clients to the primary.
+apiVersion: v1
+kind: Service
+metadata:
+  name: 'batman-pooler'
+  labels:
+    application: patroni
+    cluster-name: "batman"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+  annotations:
+    team: db
+spec:
+  type: "NodePort"
+  selector:
+    application: patroni
+    cluster-name: "batman"
+  ports:
+  - port: 6432
+    targetPort: 6432
+    protocol: TCP
 ---
 # Source: patroni/templates/policies.yaml
+# policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
+apiVersion: "policy/v1"
+kind: PodDisruptionBudget
+metadata:
+  name: "batman"
+  labels:
+    application: patroni
+    cluster-name: "batman"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+spec:
+  maxUnavailable: 2
+  selector:
+    matchLabels:
+      application: patroni
+      cluster-name: "batman"
+---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -30,12 +244,11 @@ spec:
   - ports:
     - {port: 5432, protocol: TCP}
     - {port: 6432, protocol: TCP}
-
 ---
-# Source: patroni/templates/policies.yaml
-# policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
-apiVersion: "policy/v1"
-kind: PodDisruptionBudget
+# Source: patroni/templates/rbac.yaml
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
 metadata:
   name: "batman"
   labels:
@@ -43,12 +256,117 @@ metadata:
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
     helm.sh/chart: "patroni-3.2.0"
+rules:
+- apiGroups: ['']
+  resources: ["endpoints"]
+  # Only `patronictl remove` requires delete and deletecollection.
+  verbs: [create, get, list, patch, update, watch, delete, deletecollection]
+- apiGroups: ['']
+  resources: [pods]
+  verbs: [get, list, patch, update, watch]
+- apiGroups: ['']
+  resources: [services]
+  verbs: [create]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: "batman"
+  labels:
+    application: patroni
+    cluster-name: "batman"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: "batman"
+subjects:
+- kind: ServiceAccount
+  name: "db"
+  namespace: "databases"
+---
+# Source: patroni/templates/services.yaml
+# Routes clients to the primary.
+apiVersion: v1
+kind: Service
+metadata:
+  name: "batman"
+  labels:
+    application: patroni
+    cluster-name: "batman"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+  annotations:
+    service.beta.kubernetes.io/aws-load-balancer-internal: "true"
 spec:
-  maxUnavailable: 2
+  type: "LoadBalancer"
+  ports:
+  - port: 6432
+    targetPort: 5432
+    protocol: TCP
+---
+# Routes clients to the replicas.
+apiVersion: v1
+kind: Service
+metadata:
+  name: 'batman-repl'
+  labels:
+    application: patroni
+    cluster-name: "batman"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+  annotations:
+    patroni/cluster: '{"bypass":true,"lock":"store","podsService":"batman-pods","restapiUser":true,"store":"endpoints","tls":true}'
+spec:
+  type: ClusterIP
   selector:
-    matchLabels:
-      application: patroni
-      cluster-name: "batman"
+    application: patroni
+    cluster-name: "batman"
+    role: "standby"
+  ports:
+  - port: 6432
+    targetPort: 5432
+    protocol: TCP
+---
+# Gives every pod a DNS name.
+apiVersion: v1
+kind: Service
+metadata:
+  name: "batman-pods"
+  labels:
+    application: patroni
+    cluster-name: "batman"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    application: patroni
+    cluster-name: "batman"
+  ports:
+  - name: postgresql
+    port: 5432
+    targetPort: 5432
+    protocol: TCP
+  - name: patroni
+    port: 8008
+    targetPort: 8008
+    protocol: TCP
+---
+# Prevents garbage collection of the Endpoints of this name, which hold the dynamic configuration.
+apiVersion: v1
+kind: Service
+metadata:
+  name: 'batman-config'
+  labels:
+    application: patroni
+    cluster-name: "batman"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+spec:
+  clusterIP: None
 ---
 # Source: patroni/templates/settings.yaml
 # The *.yml files of this Secret override the image's configuration, in alphabetical order.
@@ -147,159 +465,6 @@ stringData:
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
   dcs.json: "{\"failsafe_mode\":false,\"postgresql\":{\"pg_hba\":[\"host all all all md5\"]}}"
-
----
-# Source: patroni/templates/rbac.yaml
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: "batman"
-  labels:
-    application: patroni
-    cluster-name: "batman"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-rules:
-- apiGroups: ['']
-  resources: ["endpoints"]
-  # Only `patronictl remove` requires delete and deletecollection.
-  verbs: [create, get, list, patch, update, watch, delete, deletecollection]
-- apiGroups: ['']
-  resources: [pods]
-  verbs: [get, list, patch, update, watch]
-- apiGroups: ['']
-  resources: [services]
-  verbs: [create]
----
-# Source: patroni/templates/rbac.yaml
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: "batman"
-  labels:
-    application: patroni
-    cluster-name: "batman"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: Role
-  name: "batman"
-subjects:
-- kind: ServiceAccount
-  name: "db"
-  namespace: "databases"
-
----
-# Source: patroni/templates/pgbouncer.yaml
-# Every member's PgBouncer routes clients to the primary.
-apiVersion: v1
-kind: Service
-metadata:
-  name: 'batman-pooler'
-  labels:
-    application: patroni
-    cluster-name: "batman"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-  annotations:
-    team: db
-spec:
-  type: "NodePort"
-  selector:
-    application: patroni
-    cluster-name: "batman"
-  ports:
-  - port: 6432
-    targetPort: 6432
-    protocol: TCP
-
----
-# Source: patroni/templates/services.yaml
-# Routes clients to the primary.
-apiVersion: v1
-kind: Service
-metadata:
-  name: "batman"
-  labels:
-    application: patroni
-    cluster-name: "batman"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-  annotations:
-    service.beta.kubernetes.io/aws-load-balancer-internal: "true"
-spec:
-  type: "LoadBalancer"
-  ports:
-  - port: 6432
-    targetPort: 5432
-    protocol: TCP
----
-# Source: patroni/templates/services.yaml
-# Routes clients to the replicas.
-apiVersion: v1
-kind: Service
-metadata:
-  name: 'batman-repl'
-  labels:
-    application: patroni
-    cluster-name: "batman"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-  annotations:
-    patroni/cluster: '{"bypass":true,"lock":"store","podsService":"batman-pods","restapiUser":true,"store":"endpoints","tls":true}'
-spec:
-  type: ClusterIP
-  selector:
-    application: patroni
-    cluster-name: "batman"
-    role: "standby"
-  ports:
-  - port: 6432
-    targetPort: 5432
-    protocol: TCP
----
-# Source: patroni/templates/services.yaml
-# Gives every pod a DNS name.
-apiVersion: v1
-kind: Service
-metadata:
-  name: "batman-pods"
-  labels:
-    application: patroni
-    cluster-name: "batman"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-spec:
-  clusterIP: None
-  publishNotReadyAddresses: true
-  selector:
-    application: patroni
-    cluster-name: "batman"
-  ports:
-  - name: postgresql
-    port: 5432
-    targetPort: 5432
-    protocol: TCP
-  - name: patroni
-    port: 8008
-    targetPort: 8008
-    protocol: TCP
----
-# Source: patroni/templates/services.yaml
-# Prevents garbage collection of the Endpoints of this name, which hold the dynamic configuration.
-apiVersion: v1
-kind: Service
-metadata:
-  name: 'batman-config'
-  labels:
-    application: patroni
-    cluster-name: "batman"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-spec:
-  clusterIP: None
-
 ---
 # Source: patroni/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -605,7 +770,6 @@ spec:
       resources:
         requests:
           storage: "100Gi"
-
 ---
 # Source: patroni/templates/tls.yaml
 apiVersion: cert-manager.io/v1
@@ -638,169 +802,3 @@ spec:
   issuerRef:
     name: "company"
     kind: "ClusterIssuer"
-
----
-# Source: patroni/templates/monitoring.yaml
-apiVersion: monitoring.coreos.com/v1
-kind: PodMonitor
-metadata:
-  name: "batman"
-  labels:
-    application: patroni
-    cluster-name: "batman"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-    prometheus: main
-spec:
-  selector:
-    matchLabels:
-      application: patroni
-      cluster-name: "batman"
-  podMetricsEndpoints:
-  - port: patroni
-    path: /metrics
-    interval: "1m"
-    scheme: https
-    tlsConfig:
-      ca:
-        secret:
-          name: "batman-tls"
-          key: ca.crt
-      serverName: "batman.databases.svc"
----
-# Source: patroni/templates/monitoring.yaml
-# Runbook: docs/why.md#alerts
-apiVersion: monitoring.coreos.com/v1
-kind: PrometheusRule
-metadata:
-  name: "batman"
-  labels:
-    application: patroni
-    cluster-name: "batman"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-    prometheus: main
-spec:
-  groups:
-  - name: patroni
-    rules:
-    - alert: PatroniNoPrimary
-      expr: sum by (scope) (patroni_primary{namespace="databases",scope="batman"} + patroni_standby_leader{namespace="databases",scope="batman"}) == 0 or
-        absent(patroni_primary{namespace="databases",scope="batman"})
-      for: 1m
-      labels: {severity: critical, scope: "batman"}
-      annotations: {summary: 'batman has no primary, or its primary is unreachable'}
-    - alert: PatroniTwoPrimaries
-      expr: sum by (scope) (patroni_primary{namespace="databases",scope="batman"}) > 1
-      for: 1m
-      labels: {severity: critical, scope: "batman"}
-      annotations: {summary: 'Split-brain: more than one member of batman reports that it is the primary'}
-    - alert: PatroniFailsafe
-      expr: max by (scope) (patroni_failsafe_mode_is_active{namespace="databases",scope="batman"}) == 1
-      for: 1m
-      labels: {severity: critical, scope: "batman"}
-      annotations: {summary: 'batman is in failsafe mode: the DCS is unreachable, and writes stop if any member becomes unreachable'}
-    - alert: PatroniSilent
-      expr: up{container="patroni",namespace="databases",pod=~"batman-[0-9]+"} == 0
-      for: 5m
-      labels: {severity: warning, scope: "batman"}
-      annotations: {summary: 'The agent at {{ $labels.instance }} is unreachable'}
-    - alert: PatroniStoreSilent
-      expr: time() - patroni_dcs_last_seen{namespace="databases",scope="batman"} > 60
-      for: 1m
-      labels: {severity: warning, scope: "batman"}
-      annotations: {summary: '{{ $labels.name }} in batman cannot reach the DCS'}
-    - alert: PatroniNoSynchronousStandby
-      expr: sum by (scope) (patroni_sync_standby{namespace="databases",scope="batman"} + patroni_quorum_standby{namespace="databases",scope="batman"}) == 0
-        and on (scope) patroni_sealed_failover_possible{namespace="databases",scope="batman"}
-      for: 2m
-      labels: {severity: critical, scope: "batman"}
-      annotations: {summary: 'batman has no synchronous standby: a failover can lose data, or commits block in strict mode'}
-    - alert: PatroniWritesBlocked
-      expr: patroni_writes_blocked{namespace="databases",scope="batman"} == 1
-      for: 2m
-      labels: {severity: critical, scope: "batman"}
-      annotations: {summary: 'New clients cannot write to batman'}
-    - alert: PatroniStopped
-      expr: patroni_postgres_running{namespace="databases",scope="batman"} == 0
-      for: 10m
-      labels: {severity: warning, scope: "batman"}
-      annotations: {summary: 'PostgreSQL is not running on {{ $labels.name }} in batman'}
-    - alert: PatroniMemberMissing
-      expr: (sum(patroni_postgres_running{namespace="databases",scope="batman"}) or vector(0))
-        < 5
-      for: 10m
-      labels: {severity: warning, scope: "batman"}
-      annotations: {summary: 'PostgreSQL is not running on all members of batman'}
-    - alert: PatroniReplicaNotStreaming
-      expr: patroni_postgres_streaming{namespace="databases",scope="batman"} == 0 and patroni_replica{namespace="databases",scope="batman"} == 1
-      for: 10m
-      labels: {severity: warning, scope: "batman"}
-      annotations: {summary: 'The replica {{ $labels.name }} in batman is not streaming'}
-    - alert: PatroniReplicaBehind
-      expr: max by (scope) (patroni_xlog_location{namespace="databases",scope="batman"}) - on (scope) group_right () patroni_xlog_replayed_location{namespace="databases",scope="batman"} > 5
-        and patroni_replica{namespace="databases",scope="batman"} == 1
-      for: 5m
-      labels: {severity: warning, scope: "batman"}
-      annotations: {summary: 'The replica {{ $labels.name }} in batman has high replay lag'}
-    - alert: PatroniChangesPrimaryOften
-      expr: changes(max by (scope) (patroni_postgres_timeline{namespace="databases",scope="batman"} > 0
-        and patroni_primary{namespace="databases",scope="batman"} + patroni_standby_leader{namespace="databases",scope="batman"} > 0)[1h:15s]) > 2
-      labels: {severity: warning, scope: "batman"}
-      annotations: {summary: 'batman has had more than two failovers or switchovers in an hour'}
-    - alert: PatroniArchivingFails
-      expr: increase(pg_stat_archiver_failed_count{namespace="databases",pod=~"batman-[0-9]+"}[5m]) > 0 or max by (scope) (patroni_archive_failing{namespace="databases",scope="batman"}) == 1
-      for: 10m
-      labels: {severity: critical, scope: "batman"}
-      annotations: {summary: 'WAL archiving is failing in batman, so WAL is filling the disk'}
-    - alert: PatroniBackupOverdue
-      expr: max by (scope) (patroni_backup_overdue{namespace="databases",scope="batman"}) == 1
-      for: 1h
-      labels: {severity: critical, scope: "batman"}
-      annotations: {summary: 'batman has no recent usable backup'}
-    - alert: PatroniBackupProblem
-      expr: max by (scope, name) (patroni_backup_problems{namespace="databases",scope="batman"}) > 0
-      for: 30m
-      labels: {severity: warning, scope: "batman"}
-      annotations: {summary: '{{ $labels.name }} in batman reports a problem with backups or WAL archiving'}
-    - alert: PatroniPaused
-      expr: max by (scope) (patroni_is_paused{namespace="databases",scope="batman"}) == 1
-      for: 1h
-      labels: {severity: warning, scope: "batman"}
-      annotations: {summary: 'batman is in maintenance mode, so automatic failover is disabled'}
-    - alert: PatroniPendingRestart
-      expr: patroni_pending_restart{namespace="databases",scope="batman"} == 1
-      for: 1d
-      labels: {severity: info, scope: "batman"}
-      annotations: {summary: 'A parameter change on {{ $labels.name }} in batman requires a PostgreSQL restart'}
-  - name: patroni-maintenance
-    rules:
-    - alert: PatroniEtcdNoQuorum
-      expr: max by (scope) (patroni_etcd_has_quorum{namespace="databases",scope="batman"}
-        and time() - patroni_maintenance_last_run_timestamp_seconds{namespace="databases",scope="batman"} < 300) == 0
-      for: 1m
-      labels: {severity: critical, scope: "batman"}
-      annotations: {summary: 'The etcd cluster of batman has lost quorum, so no failover is possible'}
-    - alert: PatroniEtcdMemberDown
-      expr: max by (scope) (patroni_etcd_voters{namespace="databases",scope="batman"} - patroni_etcd_healthy_voters{namespace="databases",scope="batman"}
-        and time() - patroni_maintenance_last_run_timestamp_seconds{namespace="databases",scope="batman"} < 300) > 0
-      for: 5m
-      labels: {severity: warning, scope: "batman"}
-      annotations: {summary: 'An etcd member of batman is unhealthy or unreachable'}
-    - alert: PatroniCertificateNotRenewed
-      expr: max by (scope, node) (patroni_certificate_expiry_timestamp_seconds{namespace="databases",scope="batman"}) - time() < 110 * 86400
-      for: 10m
-      labels: {severity: warning, scope: "batman"}
-      annotations: {summary: 'The certificate of {{ $labels.node }} in batman is overdue for renewal'}
-    - alert: PatroniCertificateExpiring
-      expr: max by (scope, node) (patroni_certificate_expiry_timestamp_seconds{namespace="databases",scope="batman"}) - time() < 14 * 86400
-      for: 10m
-      labels: {severity: critical, scope: "batman"}
-      annotations: {summary: 'The certificate of {{ $labels.node }} in batman expires within 14 days'}
-    - alert: PatroniMaintenanceFailing
-      expr: max by (scope, name) (time() - patroni_maintenance_last_run_timestamp_seconds{namespace="databases",scope="batman"} > 300
-        or patroni_maintenance_failing_jobs{namespace="databases",scope="batman"} > 0
-        or (patroni_version{namespace="databases",scope="batman"} unless patroni_maintenance_failing_jobs{namespace="databases",scope="batman"}) and on (scope) patroni_maintenance_failing_jobs{namespace="databases",scope="batman"})
-      for: 10m
-      labels: {severity: warning, scope: "batman"}
-      annotations: {summary: 'patroni-care on {{ $labels.name }} in batman is stopped or failing'}

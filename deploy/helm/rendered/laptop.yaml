@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 5849331751377a46
+# Rendered by scripts/render-charts from chart 6be3ba611e6fc183
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1
@@ -10,6 +10,42 @@ metadata:
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
     helm.sh/chart: "patroni-3.2.0"
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: "demo"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+rules:
+- apiGroups: ['']
+  resources: ["configmaps"]
+  # Only `patronictl remove` requires delete and deletecollection.
+  verbs: [create, get, list, patch, update, watch, delete, deletecollection]
+- apiGroups: ['']
+  resources: [pods]
+  verbs: [get, list, patch, update, watch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: "demo"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: "demo"
+subjects:
+- kind: ServiceAccount
+  name: "demo"
+  namespace: "databases"
 ---
 # Source: patroni/templates/secret.yaml
 apiVersion: v1
@@ -29,70 +65,6 @@ stringData:
   superuser-password: "postgres"
   replication-password: "postgres"
   restapi-password: "postgres"
-
----
-# Source: patroni/templates/settings.yaml
-# The *.yml files of this Secret override the image's configuration, in alphabetical order.
-apiVersion: v1
-kind: Secret
-metadata:
-  name: 'demo-settings'
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-  annotations:
-    patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":false}'
-type: Opaque
-stringData:
-  1-chart.yml: |
-    bootstrap:
-      dcs:
-        failsafe_mode: true
-  # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
-  # After a site switchover, reapplying standby_cluster would demote the primary.
-  dcs.json: "{\"failsafe_mode\":true}"
-
----
-# Source: patroni/templates/rbac.yaml
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: "demo"
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-rules:
-- apiGroups: ['']
-  resources: ["configmaps"]
-  # Only `patronictl remove` requires delete and deletecollection.
-  verbs: [create, get, list, patch, update, watch, delete, deletecollection]
-- apiGroups: ['']
-  resources: [pods]
-  verbs: [get, list, patch, update, watch]
----
-# Source: patroni/templates/rbac.yaml
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: "demo"
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: Role
-  name: "demo"
-subjects:
-- kind: ServiceAccount
-  name: "demo"
-  namespace: "databases"
-
 ---
 # Source: patroni/templates/services.yaml
 # Routes clients to the primary.
@@ -116,7 +88,6 @@ spec:
     targetPort: 5432
     protocol: TCP
 ---
-# Source: patroni/templates/services.yaml
 # Routes clients to the replicas.
 apiVersion: v1
 kind: Service
@@ -140,7 +111,6 @@ spec:
     targetPort: 5432
     protocol: TCP
 ---
-# Source: patroni/templates/services.yaml
 # Gives every pod a DNS name.
 apiVersion: v1
 kind: Service
@@ -166,7 +136,29 @@ spec:
     port: 8008
     targetPort: 8008
     protocol: TCP
-
+---
+# Source: patroni/templates/settings.yaml
+# The *.yml files of this Secret override the image's configuration, in alphabetical order.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: 'demo-settings'
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+  annotations:
+    patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":false}'
+type: Opaque
+stringData:
+  1-chart.yml: |
+    bootstrap:
+      dcs:
+        failsafe_mode: true
+  # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
+  # After a site switchover, reapplying standby_cluster would demote the primary.
+  dcs.json: "{\"failsafe_mode\":true}"
 ---
 # Source: patroni/templates/statefulset.yaml
 apiVersion: apps/v1

@@ -1,34 +1,73 @@
-# Rendered by scripts/render-charts from chart 5849331751377a46
+# Rendered by scripts/render-charts from chart 6be3ba611e6fc183
 ---
-# Source: patroni/templates/policies.yaml
-# policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
-apiVersion: "policy/v1"
-kind: PodDisruptionBudget
+# Source: patroni/templates/apply-dcs.yaml
+# Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
+# pod. The pod is not a member, and therefore has none of the cluster's labels.
+apiVersion: batch/v1
+kind: Job
 metadata:
-  name: "no"
+  name: 'no-dcs-84034dc3'
   labels:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
     helm.sh/chart: "patroni-3.2.0"
 spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels:
-      application: patroni
-      cluster-name: "no"
-
----
-# Source: patroni/templates/rbac.yaml
-apiVersion: v1
-kind: ServiceAccount
-metadata:
-  name: "no"
-  labels:
-    application: patroni
-    cluster-name: "no"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+  backoffLimit: 10
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: patroni-dcs
+      annotations:
+        patroni/dcs: "a5db52e8d65a1886"
+    spec:
+      restartPolicy: OnFailure
+      serviceAccountName: "no"
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 999
+        runAsGroup: 999
+        fsGroup: 999
+        # Not at every start: on a large volume that takes minutes.
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+      - name: patronictl
+        image: "patroni:latest"
+        imagePullPolicy: "IfNotPresent"
+        command: [patronictl, edit-config, --force, --apply, /etc/patroni/dcs.json]
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities:
+            drop: [ALL]
+        env:
+        - name: PATRONICTL_CONFIG_FILE
+          value: /etc/patroni
+        - name: PATRONI_SCOPE
+          value: "no"
+        - name: PATRONI_KUBERNETES_NAMESPACE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.namespace
+        - name: PATRONI_KUBERNETES_BYPASS_API_SERVICE
+          value: "false"
+        - name: PATRONI_KUBERNETES_USE_ENDPOINTS
+          value: "false"
+        - name: PATRONI_KUBERNETES_LABELS
+          value: '{application: patroni, cluster-name: "no"}'
+        resources:
+          requests:
+            cpu: 10m
+            memory: 64Mi
+        volumeMounts:
+        - name: settings
+          mountPath: /etc/patroni
+      volumes:
+      - name: settings
+        secret:
+          secretName: 'no-settings'
 ---
 # Source: patroni/templates/backups.yaml
 # pgBackRest reads this in addition to backups.existingSecret. It is a Secret because the agent owns ConfigMaps with these labels.
@@ -57,7 +96,163 @@ stringData:
 
     [databases.no]
     pg1-path=/home/postgres/pgdata/pgroot/data
-
+---
+# Source: patroni/templates/pgbouncer.yaml
+# Every member's PgBouncer routes clients to the primary.
+apiVersion: v1
+kind: Service
+metadata:
+  name: 'no-pooler'
+  labels:
+    application: patroni
+    cluster-name: "no"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+spec:
+  type: "ClusterIP"
+  selector:
+    application: patroni
+    cluster-name: "no"
+  ports:
+  - port: 5432
+    targetPort: 6432
+    protocol: TCP
+---
+# Source: patroni/templates/policies.yaml
+# policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
+apiVersion: "policy/v1"
+kind: PodDisruptionBudget
+metadata:
+  name: "no"
+  labels:
+    application: patroni
+    cluster-name: "no"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      application: patroni
+      cluster-name: "no"
+---
+# Source: patroni/templates/rbac.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: "no"
+  labels:
+    application: patroni
+    cluster-name: "no"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: "no"
+  labels:
+    application: patroni
+    cluster-name: "no"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+rules:
+- apiGroups: ['']
+  resources: ["configmaps"]
+  # Only `patronictl remove` requires delete and deletecollection.
+  verbs: [create, get, list, patch, update, watch, delete, deletecollection]
+- apiGroups: ['']
+  resources: [pods]
+  verbs: [get, list, patch, update, watch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: "no"
+  labels:
+    application: patroni
+    cluster-name: "no"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: "no"
+subjects:
+- kind: ServiceAccount
+  name: "no"
+  namespace: "databases"
+---
+# Source: patroni/templates/services.yaml
+# Routes clients to the primary.
+apiVersion: v1
+kind: Service
+metadata:
+  name: "no"
+  labels:
+    application: patroni
+    cluster-name: "no"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+spec:
+  type: "ClusterIP"
+  selector:
+    application: patroni
+    cluster-name: "no"
+    role: "primary"
+  ports:
+  - port: 5432
+    targetPort: 5432
+    protocol: TCP
+---
+# Routes clients to the replicas.
+apiVersion: v1
+kind: Service
+metadata:
+  name: 'no-repl'
+  labels:
+    application: patroni
+    cluster-name: "no"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+  annotations:
+    patroni/cluster: '{"bypass":false,"lock":"store","podsService":"no-members","restapiUser":true,"store":"configmaps","tls":true}'
+spec:
+  type: ClusterIP
+  selector:
+    application: patroni
+    cluster-name: "no"
+    role: "replica"
+  ports:
+  - port: 5432
+    targetPort: 5432
+    protocol: TCP
+---
+# Gives every pod a DNS name.
+apiVersion: v1
+kind: Service
+metadata:
+  name: "no-members"
+  labels:
+    application: patroni
+    cluster-name: "no"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    application: patroni
+    cluster-name: "no"
+  ports:
+  - name: postgresql
+    port: 5432
+    targetPort: 5432
+    protocol: TCP
+  - name: patroni
+    port: 8008
+    targetPort: 8008
+    protocol: TCP
 ---
 # Source: patroni/templates/settings.yaml
 # The *.yml files of this Secret override the image's configuration, in alphabetical order.
@@ -149,142 +344,6 @@ stringData:
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
   dcs.json: "{\"failsafe_mode\":true}"
-
----
-# Source: patroni/templates/rbac.yaml
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: "no"
-  labels:
-    application: patroni
-    cluster-name: "no"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-rules:
-- apiGroups: ['']
-  resources: ["configmaps"]
-  # Only `patronictl remove` requires delete and deletecollection.
-  verbs: [create, get, list, patch, update, watch, delete, deletecollection]
-- apiGroups: ['']
-  resources: [pods]
-  verbs: [get, list, patch, update, watch]
----
-# Source: patroni/templates/rbac.yaml
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: "no"
-  labels:
-    application: patroni
-    cluster-name: "no"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: Role
-  name: "no"
-subjects:
-- kind: ServiceAccount
-  name: "no"
-  namespace: "databases"
-
----
-# Source: patroni/templates/pgbouncer.yaml
-# Every member's PgBouncer routes clients to the primary.
-apiVersion: v1
-kind: Service
-metadata:
-  name: 'no-pooler'
-  labels:
-    application: patroni
-    cluster-name: "no"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-spec:
-  type: "ClusterIP"
-  selector:
-    application: patroni
-    cluster-name: "no"
-  ports:
-  - port: 5432
-    targetPort: 6432
-    protocol: TCP
-
----
-# Source: patroni/templates/services.yaml
-# Routes clients to the primary.
-apiVersion: v1
-kind: Service
-metadata:
-  name: "no"
-  labels:
-    application: patroni
-    cluster-name: "no"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-spec:
-  type: "ClusterIP"
-  selector:
-    application: patroni
-    cluster-name: "no"
-    role: "primary"
-  ports:
-  - port: 5432
-    targetPort: 5432
-    protocol: TCP
----
-# Source: patroni/templates/services.yaml
-# Routes clients to the replicas.
-apiVersion: v1
-kind: Service
-metadata:
-  name: 'no-repl'
-  labels:
-    application: patroni
-    cluster-name: "no"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-  annotations:
-    patroni/cluster: '{"bypass":false,"lock":"store","podsService":"no-members","restapiUser":true,"store":"configmaps","tls":true}'
-spec:
-  type: ClusterIP
-  selector:
-    application: patroni
-    cluster-name: "no"
-    role: "replica"
-  ports:
-  - port: 5432
-    targetPort: 5432
-    protocol: TCP
----
-# Source: patroni/templates/services.yaml
-# Gives every pod a DNS name.
-apiVersion: v1
-kind: Service
-metadata:
-  name: "no-members"
-  labels:
-    application: patroni
-    cluster-name: "no"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-spec:
-  clusterIP: None
-  publishNotReadyAddresses: true
-  selector:
-    application: patroni
-    cluster-name: "no"
-  ports:
-  - name: postgresql
-    port: 5432
-    targetPort: 5432
-    protocol: TCP
-  - name: patroni
-    port: 8008
-    targetPort: 8008
-    protocol: TCP
-
 ---
 # Source: patroni/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -597,73 +656,3 @@ spec:
       resources:
         requests:
           storage: "5Gi"
-
----
-# Source: patroni/templates/apply-dcs.yaml
-# Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
-# pod. The pod is not a member, and therefore has none of the cluster's labels.
-apiVersion: batch/v1
-kind: Job
-metadata:
-  name: 'no-dcs-84034dc3'
-  labels:
-    application: patroni
-    cluster-name: "no"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-spec:
-  backoffLimit: 10
-  template:
-    metadata:
-      labels:
-        app.kubernetes.io/name: patroni-dcs
-      annotations:
-        patroni/dcs: "a5db52e8d65a1886"
-    spec:
-      restartPolicy: OnFailure
-      serviceAccountName: "no"
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 999
-        runAsGroup: 999
-        fsGroup: 999
-        # Not at every start: on a large volume that takes minutes.
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          type: RuntimeDefault
-      containers:
-      - name: patronictl
-        image: "patroni:latest"
-        imagePullPolicy: "IfNotPresent"
-        command: [patronictl, edit-config, --force, --apply, /etc/patroni/dcs.json]
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities:
-            drop: [ALL]
-        env:
-        - name: PATRONICTL_CONFIG_FILE
-          value: /etc/patroni
-        - name: PATRONI_SCOPE
-          value: "no"
-        - name: PATRONI_KUBERNETES_NAMESPACE
-          valueFrom:
-            fieldRef:
-              fieldPath: metadata.namespace
-        - name: PATRONI_KUBERNETES_BYPASS_API_SERVICE
-          value: "false"
-        - name: PATRONI_KUBERNETES_USE_ENDPOINTS
-          value: "false"
-        - name: PATRONI_KUBERNETES_LABELS
-          value: '{application: patroni, cluster-name: "no"}'
-        resources:
-          requests:
-            cpu: 10m
-            memory: 64Mi
-        volumeMounts:
-        - name: settings
-          mountPath: /etc/patroni
-      volumes:
-      - name: settings
-        secret:
-          secretName: 'no-settings'

@@ -1,4 +1,245 @@
-# Rendered by scripts/render-charts from chart 5849331751377a46
+# Rendered by scripts/render-charts from chart 6be3ba611e6fc183
+---
+# Source: patroni/templates/apply-dcs.yaml
+# Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
+# pod. The pod is not a member, and therefore has none of the cluster's labels.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: 'demo-dcs-cf78f2d4'
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+spec:
+  backoffLimit: 10
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: patroni-dcs
+      annotations:
+        patroni/dcs: "ced62f35418f2433"
+    spec:
+      restartPolicy: OnFailure
+      serviceAccountName: "demo"
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 999
+        runAsGroup: 999
+        fsGroup: 999
+        # Not at every start: on a large volume that takes minutes.
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+      - name: patronictl
+        image: "patroni:latest"
+        imagePullPolicy: "IfNotPresent"
+        command: [patronictl, edit-config, --force, --apply, /etc/patroni/dcs.json]
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities:
+            drop: [ALL]
+        env:
+        - name: PATRONICTL_CONFIG_FILE
+          value: /etc/patroni
+        - name: PATRONI_SCOPE
+          value: "demo"
+        - name: PATRONI_KUBERNETES_NAMESPACE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.namespace
+        - name: PATRONI_KUBERNETES_BYPASS_API_SERVICE
+          value: "false"
+        - name: PATRONI_KUBERNETES_USE_ENDPOINTS
+          value: "false"
+        - name: PATRONI_KUBERNETES_LABELS
+          value: '{application: patroni, cluster-name: demo}'
+        resources:
+          requests:
+            cpu: 10m
+            memory: 64Mi
+        volumeMounts:
+        - name: settings
+          mountPath: /etc/patroni
+      volumes:
+      - name: settings
+        secret:
+          secretName: 'demo-settings'
+---
+# Source: patroni/templates/monitoring.yaml
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: "demo"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+spec:
+  selector:
+    matchLabels:
+      application: patroni
+      cluster-name: "demo"
+  podMetricsEndpoints:
+  - port: patroni
+    path: /metrics
+    interval: "15s"
+    scheme: https
+    tlsConfig:
+      ca:
+        secret:
+          name: "orders-tls"
+          key: ca.crt
+      serverName: "demo.databases.svc"
+---
+# Runbook: docs/why.md#alerts
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: "demo"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+spec:
+  groups:
+  - name: patroni
+    rules:
+    - alert: PatroniNoPrimary
+      expr: sum by (scope) (patroni_primary{namespace="databases",scope="demo"} + patroni_standby_leader{namespace="databases",scope="demo"}) == 0 or
+        absent(patroni_primary{namespace="databases",scope="demo"})
+      for: 1m
+      labels: {severity: critical, scope: "demo"}
+      annotations: {summary: 'demo has no primary, or its primary is unreachable'}
+    - alert: PatroniTwoPrimaries
+      expr: sum by (scope) (patroni_primary{namespace="databases",scope="demo"}) > 1
+      for: 1m
+      labels: {severity: critical, scope: "demo"}
+      annotations: {summary: 'Split-brain: more than one member of demo reports that it is the primary'}
+    - alert: PatroniFailsafe
+      expr: max by (scope) (patroni_failsafe_mode_is_active{namespace="databases",scope="demo"}) == 1
+      for: 1m
+      labels: {severity: critical, scope: "demo"}
+      annotations: {summary: 'demo is in failsafe mode: the DCS is unreachable, and writes stop if any member becomes unreachable'}
+    - alert: PatroniSilent
+      expr: up{container="patroni",namespace="databases",pod=~"demo-[0-9]+"} == 0
+      for: 5m
+      labels: {severity: warning, scope: "demo"}
+      annotations: {summary: 'The agent at {{ $labels.instance }} is unreachable'}
+    - alert: PatroniStoreSilent
+      expr: time() - patroni_dcs_last_seen{namespace="databases",scope="demo"} > 60
+      for: 1m
+      labels: {severity: warning, scope: "demo"}
+      annotations: {summary: '{{ $labels.name }} in demo cannot reach the DCS'}
+    - alert: PatroniNoSynchronousStandby
+      expr: sum by (scope) (patroni_sync_standby{namespace="databases",scope="demo"} + patroni_quorum_standby{namespace="databases",scope="demo"}) == 0
+        and on (scope) patroni_sealed_failover_possible{namespace="databases",scope="demo"}
+      for: 2m
+      labels: {severity: critical, scope: "demo"}
+      annotations: {summary: 'demo has no synchronous standby: a failover can lose data, or commits block in strict mode'}
+    - alert: PatroniWritesBlocked
+      expr: patroni_writes_blocked{namespace="databases",scope="demo"} == 1
+      for: 2m
+      labels: {severity: critical, scope: "demo"}
+      annotations: {summary: 'New clients cannot write to demo'}
+    - alert: PatroniStopped
+      expr: patroni_postgres_running{namespace="databases",scope="demo"} == 0
+      for: 10m
+      labels: {severity: warning, scope: "demo"}
+      annotations: {summary: 'PostgreSQL is not running on {{ $labels.name }} in demo'}
+    - alert: PatroniMemberMissing
+      expr: (sum(patroni_postgres_running{namespace="databases",scope="demo"}) or vector(0))
+        < 5
+      for: 10m
+      labels: {severity: warning, scope: "demo"}
+      annotations: {summary: 'PostgreSQL is not running on all members of demo'}
+    - alert: PatroniReplicaNotStreaming
+      expr: patroni_postgres_streaming{namespace="databases",scope="demo"} == 0 and patroni_replica{namespace="databases",scope="demo"} == 1
+      for: 10m
+      labels: {severity: warning, scope: "demo"}
+      annotations: {summary: 'The replica {{ $labels.name }} in demo is not streaming'}
+    - alert: PatroniReplicaBehind
+      expr: max by (scope) (patroni_xlog_location{namespace="databases",scope="demo"}) - on (scope) group_right () patroni_xlog_replayed_location{namespace="databases",scope="demo"} > 104857600
+        and patroni_replica{namespace="databases",scope="demo"} == 1
+      for: 5m
+      labels: {severity: warning, scope: "demo"}
+      annotations: {summary: 'The replica {{ $labels.name }} in demo has high replay lag'}
+    - alert: PatroniChangesPrimaryOften
+      expr: changes(max by (scope) (patroni_postgres_timeline{namespace="databases",scope="demo"} > 0
+        and patroni_primary{namespace="databases",scope="demo"} + patroni_standby_leader{namespace="databases",scope="demo"} > 0)[1h:15s]) > 2
+      labels: {severity: warning, scope: "demo"}
+      annotations: {summary: 'demo has had more than two failovers or switchovers in an hour'}
+    - alert: PatroniArchivingFails
+      expr: increase(pg_stat_archiver_failed_count{namespace="databases",pod=~"demo-[0-9]+"}[5m]) > 0 or max by (scope) (patroni_archive_failing{namespace="databases",scope="demo"}) == 1
+      for: 10m
+      labels: {severity: critical, scope: "demo"}
+      annotations: {summary: 'WAL archiving is failing in demo, so WAL is filling the disk'}
+    - alert: PatroniBackupOverdue
+      expr: max by (scope) (patroni_backup_overdue{namespace="databases",scope="demo"}) == 1
+      for: 1h
+      labels: {severity: critical, scope: "demo"}
+      annotations: {summary: 'demo has no recent usable backup'}
+    - alert: PatroniBackupProblem
+      expr: max by (scope, name) (patroni_backup_problems{namespace="databases",scope="demo"}) > 0
+      for: 30m
+      labels: {severity: warning, scope: "demo"}
+      annotations: {summary: '{{ $labels.name }} in demo reports a problem with backups or WAL archiving'}
+    - alert: PatroniVirtualIPUnavailable
+      expr: max by (scope) (patroni_virtual_ip_serving{namespace="databases",scope="demo"}) == 0
+      for: 1m
+      labels: {severity: critical, scope: "demo"}
+      annotations: {summary: 'No member of demo serves its virtual IP'}
+    - alert: PatroniVirtualIPNotReady
+      expr: max by (scope, name) (patroni_virtual_ip_ready{namespace="databases",scope="demo"}) == 0
+      for: 5m
+      labels: {severity: warning, scope: "demo"}
+      annotations: {summary: '{{ $labels.name }} in demo cannot serve the virtual IP'}
+    - alert: PatroniPaused
+      expr: max by (scope) (patroni_is_paused{namespace="databases",scope="demo"}) == 1
+      for: 1h
+      labels: {severity: warning, scope: "demo"}
+      annotations: {summary: 'demo is in maintenance mode, so automatic failover is disabled'}
+    - alert: PatroniPendingRestart
+      expr: patroni_pending_restart{namespace="databases",scope="demo"} == 1
+      for: 1d
+      labels: {severity: info, scope: "demo"}
+      annotations: {summary: 'A parameter change on {{ $labels.name }} in demo requires a PostgreSQL restart'}
+  - name: patroni-maintenance
+    rules:
+    - alert: PatroniEtcdNoQuorum
+      expr: max by (scope) (patroni_etcd_has_quorum{namespace="databases",scope="demo"}
+        and time() - patroni_maintenance_last_run_timestamp_seconds{namespace="databases",scope="demo"} < 300) == 0
+      for: 1m
+      labels: {severity: critical, scope: "demo"}
+      annotations: {summary: 'The etcd cluster of demo has lost quorum, so no failover is possible'}
+    - alert: PatroniEtcdMemberDown
+      expr: max by (scope) (patroni_etcd_voters{namespace="databases",scope="demo"} - patroni_etcd_healthy_voters{namespace="databases",scope="demo"}
+        and time() - patroni_maintenance_last_run_timestamp_seconds{namespace="databases",scope="demo"} < 300) > 0
+      for: 5m
+      labels: {severity: warning, scope: "demo"}
+      annotations: {summary: 'An etcd member of demo is unhealthy or unreachable'}
+    - alert: PatroniCertificateNotRenewed
+      expr: max by (scope, node) (patroni_certificate_expiry_timestamp_seconds{namespace="databases",scope="demo"}) - time() < 110 * 86400
+      for: 10m
+      labels: {severity: warning, scope: "demo"}
+      annotations: {summary: 'The certificate of {{ $labels.node }} in demo is overdue for renewal'}
+    - alert: PatroniCertificateExpiring
+      expr: max by (scope, node) (patroni_certificate_expiry_timestamp_seconds{namespace="databases",scope="demo"}) - time() < 14 * 86400
+      for: 10m
+      labels: {severity: critical, scope: "demo"}
+      annotations: {summary: 'The certificate of {{ $labels.node }} in demo expires within 14 days'}
+    - alert: PatroniMaintenanceFailing
+      expr: max by (scope, name) (time() - patroni_maintenance_last_run_timestamp_seconds{namespace="databases",scope="demo"} > 300
+        or patroni_maintenance_failing_jobs{namespace="databases",scope="demo"} > 0
+        or (patroni_version{namespace="databases",scope="demo"} unless patroni_maintenance_failing_jobs{namespace="databases",scope="demo"}) and on (scope) patroni_maintenance_failing_jobs{namespace="databases",scope="demo"})
+      for: 10m
+      labels: {severity: warning, scope: "demo"}
+      annotations: {summary: 'patroni-care on {{ $labels.name }} in demo is stopped or failing'}
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -17,7 +258,6 @@ spec:
     matchLabels:
       application: patroni
       cluster-name: "demo"
-
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1
@@ -29,6 +269,113 @@ metadata:
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
     helm.sh/chart: "patroni-3.2.0"
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: "demo"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+rules:
+- apiGroups: ['']
+  resources: ["configmaps"]
+  # Only `patronictl remove` requires delete and deletecollection.
+  verbs: [create, get, list, patch, update, watch, delete, deletecollection]
+- apiGroups: ['']
+  resources: [pods]
+  verbs: [get, list, patch, update, watch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: "demo"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: "demo"
+subjects:
+- kind: ServiceAccount
+  name: "demo"
+  namespace: "databases"
+---
+# Source: patroni/templates/services.yaml
+# Routes clients to the primary.
+apiVersion: v1
+kind: Service
+metadata:
+  name: "demo"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+spec:
+  type: "ClusterIP"
+  selector:
+    application: patroni
+    cluster-name: "demo"
+    role: "primary"
+  ports:
+  - port: 5432
+    targetPort: 5432
+    protocol: TCP
+---
+# Routes clients to the replicas.
+apiVersion: v1
+kind: Service
+metadata:
+  name: 'demo-repl'
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+  annotations:
+    patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
+spec:
+  type: ClusterIP
+  selector:
+    application: patroni
+    cluster-name: "demo"
+    role: "replica"
+  ports:
+  - port: 5432
+    targetPort: 5432
+    protocol: TCP
+---
+# Gives every pod a DNS name.
+apiVersion: v1
+kind: Service
+metadata:
+  name: "demo-members"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.2.0"
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    application: patroni
+    cluster-name: "demo"
+  ports:
+  - name: postgresql
+    port: 5432
+    targetPort: 5432
+    protocol: TCP
+  - name: patroni
+    port: 8008
+    targetPort: 8008
+    protocol: TCP
 ---
 # Source: patroni/templates/settings.yaml
 # The *.yml files of this Secret override the image's configuration, in alphabetical order.
@@ -91,120 +438,6 @@ stringData:
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
   dcs.json: "{\"failsafe_mode\":true,\"loop_wait\":5,\"postgresql\":{\"parameters\":{\"max_connections\":400,\"random_page_cost\":1.1,\"shared_buffers\":\"8GB\",\"wal_compression\":true,\"work_mem\":\"32MB\"},\"pg_hba\":[\"hostssl all all 10.0.0.0/8 scram-sha-256\",\"hostssl replication standby all scram-sha-256\"],\"remove_data_directory_on_diverged_timelines\":true,\"use_pg_rewind\":true},\"retry_timeout\":5,\"synchronous_mode\":\"quorum\",\"synchronous_mode_strict\":true,\"synchronous_node_count\":2,\"ttl\":20}"
-
----
-# Source: patroni/templates/rbac.yaml
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: "demo"
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-rules:
-- apiGroups: ['']
-  resources: ["configmaps"]
-  # Only `patronictl remove` requires delete and deletecollection.
-  verbs: [create, get, list, patch, update, watch, delete, deletecollection]
-- apiGroups: ['']
-  resources: [pods]
-  verbs: [get, list, patch, update, watch]
----
-# Source: patroni/templates/rbac.yaml
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: "demo"
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: Role
-  name: "demo"
-subjects:
-- kind: ServiceAccount
-  name: "demo"
-  namespace: "databases"
-
----
-# Source: patroni/templates/services.yaml
-# Routes clients to the primary.
-apiVersion: v1
-kind: Service
-metadata:
-  name: "demo"
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-spec:
-  type: "ClusterIP"
-  selector:
-    application: patroni
-    cluster-name: "demo"
-    role: "primary"
-  ports:
-  - port: 5432
-    targetPort: 5432
-    protocol: TCP
----
-# Source: patroni/templates/services.yaml
-# Routes clients to the replicas.
-apiVersion: v1
-kind: Service
-metadata:
-  name: 'demo-repl'
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-  annotations:
-    patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
-spec:
-  type: ClusterIP
-  selector:
-    application: patroni
-    cluster-name: "demo"
-    role: "replica"
-  ports:
-  - port: 5432
-    targetPort: 5432
-    protocol: TCP
----
-# Source: patroni/templates/services.yaml
-# Gives every pod a DNS name.
-apiVersion: v1
-kind: Service
-metadata:
-  name: "demo-members"
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-spec:
-  clusterIP: None
-  publishNotReadyAddresses: true
-  selector:
-    application: patroni
-    cluster-name: "demo"
-  ports:
-  - name: postgresql
-    port: 5432
-    targetPort: 5432
-    protocol: TCP
-  - name: patroni
-    port: 8008
-    targetPort: 8008
-    protocol: TCP
-
 ---
 # Source: patroni/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -430,237 +663,3 @@ spec:
       resources:
         requests:
           storage: "500Gi"
-
----
-# Source: patroni/templates/apply-dcs.yaml
-# Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
-# pod. The pod is not a member, and therefore has none of the cluster's labels.
-apiVersion: batch/v1
-kind: Job
-metadata:
-  name: 'demo-dcs-cf78f2d4'
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-spec:
-  backoffLimit: 10
-  template:
-    metadata:
-      labels:
-        app.kubernetes.io/name: patroni-dcs
-      annotations:
-        patroni/dcs: "ced62f35418f2433"
-    spec:
-      restartPolicy: OnFailure
-      serviceAccountName: "demo"
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 999
-        runAsGroup: 999
-        fsGroup: 999
-        # Not at every start: on a large volume that takes minutes.
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          type: RuntimeDefault
-      containers:
-      - name: patronictl
-        image: "patroni:latest"
-        imagePullPolicy: "IfNotPresent"
-        command: [patronictl, edit-config, --force, --apply, /etc/patroni/dcs.json]
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities:
-            drop: [ALL]
-        env:
-        - name: PATRONICTL_CONFIG_FILE
-          value: /etc/patroni
-        - name: PATRONI_SCOPE
-          value: "demo"
-        - name: PATRONI_KUBERNETES_NAMESPACE
-          valueFrom:
-            fieldRef:
-              fieldPath: metadata.namespace
-        - name: PATRONI_KUBERNETES_BYPASS_API_SERVICE
-          value: "false"
-        - name: PATRONI_KUBERNETES_USE_ENDPOINTS
-          value: "false"
-        - name: PATRONI_KUBERNETES_LABELS
-          value: '{application: patroni, cluster-name: demo}'
-        resources:
-          requests:
-            cpu: 10m
-            memory: 64Mi
-        volumeMounts:
-        - name: settings
-          mountPath: /etc/patroni
-      volumes:
-      - name: settings
-        secret:
-          secretName: 'demo-settings'
-
----
-# Source: patroni/templates/monitoring.yaml
-apiVersion: monitoring.coreos.com/v1
-kind: PodMonitor
-metadata:
-  name: "demo"
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-spec:
-  selector:
-    matchLabels:
-      application: patroni
-      cluster-name: "demo"
-  podMetricsEndpoints:
-  - port: patroni
-    path: /metrics
-    interval: "15s"
-    scheme: https
-    tlsConfig:
-      ca:
-        secret:
-          name: "orders-tls"
-          key: ca.crt
-      serverName: "demo.databases.svc"
----
-# Source: patroni/templates/monitoring.yaml
-# Runbook: docs/why.md#alerts
-apiVersion: monitoring.coreos.com/v1
-kind: PrometheusRule
-metadata:
-  name: "demo"
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
-spec:
-  groups:
-  - name: patroni
-    rules:
-    - alert: PatroniNoPrimary
-      expr: sum by (scope) (patroni_primary{namespace="databases",scope="demo"} + patroni_standby_leader{namespace="databases",scope="demo"}) == 0 or
-        absent(patroni_primary{namespace="databases",scope="demo"})
-      for: 1m
-      labels: {severity: critical, scope: "demo"}
-      annotations: {summary: 'demo has no primary, or its primary is unreachable'}
-    - alert: PatroniTwoPrimaries
-      expr: sum by (scope) (patroni_primary{namespace="databases",scope="demo"}) > 1
-      for: 1m
-      labels: {severity: critical, scope: "demo"}
-      annotations: {summary: 'Split-brain: more than one member of demo reports that it is the primary'}
-    - alert: PatroniFailsafe
-      expr: max by (scope) (patroni_failsafe_mode_is_active{namespace="databases",scope="demo"}) == 1
-      for: 1m
-      labels: {severity: critical, scope: "demo"}
-      annotations: {summary: 'demo is in failsafe mode: the DCS is unreachable, and writes stop if any member becomes unreachable'}
-    - alert: PatroniSilent
-      expr: up{container="patroni",namespace="databases",pod=~"demo-[0-9]+"} == 0
-      for: 5m
-      labels: {severity: warning, scope: "demo"}
-      annotations: {summary: 'The agent at {{ $labels.instance }} is unreachable'}
-    - alert: PatroniStoreSilent
-      expr: time() - patroni_dcs_last_seen{namespace="databases",scope="demo"} > 60
-      for: 1m
-      labels: {severity: warning, scope: "demo"}
-      annotations: {summary: '{{ $labels.name }} in demo cannot reach the DCS'}
-    - alert: PatroniNoSynchronousStandby
-      expr: sum by (scope) (patroni_sync_standby{namespace="databases",scope="demo"} + patroni_quorum_standby{namespace="databases",scope="demo"}) == 0
-        and on (scope) patroni_sealed_failover_possible{namespace="databases",scope="demo"}
-      for: 2m
-      labels: {severity: critical, scope: "demo"}
-      annotations: {summary: 'demo has no synchronous standby: a failover can lose data, or commits block in strict mode'}
-    - alert: PatroniWritesBlocked
-      expr: patroni_writes_blocked{namespace="databases",scope="demo"} == 1
-      for: 2m
-      labels: {severity: critical, scope: "demo"}
-      annotations: {summary: 'New clients cannot write to demo'}
-    - alert: PatroniStopped
-      expr: patroni_postgres_running{namespace="databases",scope="demo"} == 0
-      for: 10m
-      labels: {severity: warning, scope: "demo"}
-      annotations: {summary: 'PostgreSQL is not running on {{ $labels.name }} in demo'}
-    - alert: PatroniMemberMissing
-      expr: (sum(patroni_postgres_running{namespace="databases",scope="demo"}) or vector(0))
-        < 5
-      for: 10m
-      labels: {severity: warning, scope: "demo"}
-      annotations: {summary: 'PostgreSQL is not running on all members of demo'}
-    - alert: PatroniReplicaNotStreaming
-      expr: patroni_postgres_streaming{namespace="databases",scope="demo"} == 0 and patroni_replica{namespace="databases",scope="demo"} == 1
-      for: 10m
-      labels: {severity: warning, scope: "demo"}
-      annotations: {summary: 'The replica {{ $labels.name }} in demo is not streaming'}
-    - alert: PatroniReplicaBehind
-      expr: max by (scope) (patroni_xlog_location{namespace="databases",scope="demo"}) - on (scope) group_right () patroni_xlog_replayed_location{namespace="databases",scope="demo"} > 104857600
-        and patroni_replica{namespace="databases",scope="demo"} == 1
-      for: 5m
-      labels: {severity: warning, scope: "demo"}
-      annotations: {summary: 'The replica {{ $labels.name }} in demo has high replay lag'}
-    - alert: PatroniChangesPrimaryOften
-      expr: changes(max by (scope) (patroni_postgres_timeline{namespace="databases",scope="demo"} > 0
-        and patroni_primary{namespace="databases",scope="demo"} + patroni_standby_leader{namespace="databases",scope="demo"} > 0)[1h:15s]) > 2
-      labels: {severity: warning, scope: "demo"}
-      annotations: {summary: 'demo has had more than two failovers or switchovers in an hour'}
-    - alert: PatroniArchivingFails
-      expr: increase(pg_stat_archiver_failed_count{namespace="databases",pod=~"demo-[0-9]+"}[5m]) > 0 or max by (scope) (patroni_archive_failing{namespace="databases",scope="demo"}) == 1
-      for: 10m
-      labels: {severity: critical, scope: "demo"}
-      annotations: {summary: 'WAL archiving is failing in demo, so WAL is filling the disk'}
-    - alert: PatroniBackupOverdue
-      expr: max by (scope) (patroni_backup_overdue{namespace="databases",scope="demo"}) == 1
-      for: 1h
-      labels: {severity: critical, scope: "demo"}
-      annotations: {summary: 'demo has no recent usable backup'}
-    - alert: PatroniBackupProblem
-      expr: max by (scope, name) (patroni_backup_problems{namespace="databases",scope="demo"}) > 0
-      for: 30m
-      labels: {severity: warning, scope: "demo"}
-      annotations: {summary: '{{ $labels.name }} in demo reports a problem with backups or WAL archiving'}
-    - alert: PatroniPaused
-      expr: max by (scope) (patroni_is_paused{namespace="databases",scope="demo"}) == 1
-      for: 1h
-      labels: {severity: warning, scope: "demo"}
-      annotations: {summary: 'demo is in maintenance mode, so automatic failover is disabled'}
-    - alert: PatroniPendingRestart
-      expr: patroni_pending_restart{namespace="databases",scope="demo"} == 1
-      for: 1d
-      labels: {severity: info, scope: "demo"}
-      annotations: {summary: 'A parameter change on {{ $labels.name }} in demo requires a PostgreSQL restart'}
-  - name: patroni-maintenance
-    rules:
-    - alert: PatroniEtcdNoQuorum
-      expr: max by (scope) (patroni_etcd_has_quorum{namespace="databases",scope="demo"}
-        and time() - patroni_maintenance_last_run_timestamp_seconds{namespace="databases",scope="demo"} < 300) == 0
-      for: 1m
-      labels: {severity: critical, scope: "demo"}
-      annotations: {summary: 'The etcd cluster of demo has lost quorum, so no failover is possible'}
-    - alert: PatroniEtcdMemberDown
-      expr: max by (scope) (patroni_etcd_voters{namespace="databases",scope="demo"} - patroni_etcd_healthy_voters{namespace="databases",scope="demo"}
-        and time() - patroni_maintenance_last_run_timestamp_seconds{namespace="databases",scope="demo"} < 300) > 0
-      for: 5m
-      labels: {severity: warning, scope: "demo"}
-      annotations: {summary: 'An etcd member of demo is unhealthy or unreachable'}
-    - alert: PatroniCertificateNotRenewed
-      expr: max by (scope, node) (patroni_certificate_expiry_timestamp_seconds{namespace="databases",scope="demo"}) - time() < 110 * 86400
-      for: 10m
-      labels: {severity: warning, scope: "demo"}
-      annotations: {summary: 'The certificate of {{ $labels.node }} in demo is overdue for renewal'}
-    - alert: PatroniCertificateExpiring
-      expr: max by (scope, node) (patroni_certificate_expiry_timestamp_seconds{namespace="databases",scope="demo"}) - time() < 14 * 86400
-      for: 10m
-      labels: {severity: critical, scope: "demo"}
-      annotations: {summary: 'The certificate of {{ $labels.node }} in demo expires within 14 days'}
-    - alert: PatroniMaintenanceFailing
-      expr: max by (scope, name) (time() - patroni_maintenance_last_run_timestamp_seconds{namespace="databases",scope="demo"} > 300
-        or patroni_maintenance_failing_jobs{namespace="databases",scope="demo"} > 0
-        or (patroni_version{namespace="databases",scope="demo"} unless patroni_maintenance_failing_jobs{namespace="databases",scope="demo"}) and on (scope) patroni_maintenance_failing_jobs{namespace="databases",scope="demo"})
-      for: 10m
-      labels: {severity: warning, scope: "demo"}
-      annotations: {summary: 'patroni-care on {{ $labels.name }} in demo is stopped or failing'}

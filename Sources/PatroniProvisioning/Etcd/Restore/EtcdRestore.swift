@@ -1,6 +1,7 @@
 // Replaces the data of this node's etcd member with a snapshot.
 
 import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
@@ -61,6 +62,15 @@ struct EtcdRestore: Sendable {
             guard let space = try? FileSystemSpace.at(directory), space.availableBytes < required else { continue }
             throw NodeError(
                 "not enough disk space: the restore requires \(ByteCount(required).humanReadable) in \"\(directory)\"")
+        }
+        // The restore cannot claim the `operation` key, so it checks this member's copy if that is readable.
+        let recovery = QuorumRecovery(host: host, node: node, admin: try EtcdAdmin(host, node))
+        if !force, let operation = (try? await recovery.readLocalState(etcdVoterCount: 0))?.cluster?.operationStatus {
+            throw NodeError(
+                """
+                cannot restore etcd while a cluster operation is in progress. \(operation.withFullStop)
+                HINT: Wait for the operation or cancel it. If that is not possible, use --force.
+                """)
         }
         let contents = try await snapshot.trialRestoreAndReadContents(scope: node.scope, in: scratch)
         let check = try await RestoreCheck(host, node, addresses: voterAddresses)

@@ -125,6 +125,16 @@ spec:
       for: 30m
       labels: {severity: warning, scope: {{ $scope | quote }}}
       annotations: {summary: '{{`{{ $labels.name }}`}} in {{ $scope }} reports a problem with backups or WAL archiving'}
+    - alert: PatroniVirtualIPUnavailable
+      expr: max by (scope) (patroni_virtual_ip_serving{{ $ours }}) == 0
+      for: 1m
+      labels: {severity: critical, scope: {{ $scope | quote }}}
+      annotations: {summary: 'No member of {{ $scope }} serves its virtual IP'}
+    - alert: PatroniVirtualIPNotReady
+      expr: max by (scope, name) (patroni_virtual_ip_ready{{ $ours }}) == 0
+      for: 5m
+      labels: {severity: warning, scope: {{ $scope | quote }}}
+      annotations: {summary: '{{`{{ $labels.name }}`}} in {{ $scope }} cannot serve the virtual IP'}
     - alert: PatroniPaused
       expr: max by (scope) (patroni_is_paused{{ $ours }}) == 1
       for: 1h

@@ -1,0 +1,59 @@
+// The files that remain to be changed after a major upgrade: the choice of binaries, and the copy of the old data.
+
+import PatroniClusterModel
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+import SystemPackage
+
+final class UpgradeFiles {
+    private var replicaProgress = UpgradedReplicaTracker()
+
+    private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
+    private let applier: ConfigurationApplier
+    private let upgrader: any MajorUpgrading
+    private let monitor: any ServerMonitoring
+    private let time: any TimeSource
+
+    init(
+        cluster: ClusterCache, postgres: PostgresStateCache, applier: ConfigurationApplier,
+        upgrader: any MajorUpgrading, monitor: any ServerMonitoring, time: any TimeSource
+    ) {
+        (self.cluster, self.postgres, self.applier) = (cluster, postgres, applier)
+        (self.upgrader, self.monitor, self.time) = (upgrader, monitor, time)
+    }
+
+    /// Returns the directory with the binaries of the cluster's new version, or nil if the binaries in use are suitable.
+    /// Throws if the required binaries are not installed.
+    func findUpgradedBinaries() async throws(JobFailure) -> FilePath? {
+        guard let plan = cluster.current.flatMap(MajorUpgrade.current), plan.isCommitted else { return nil }
+        return try await upgrader.findBinaries(plan.request, by: time.now + .seconds(20))
+    }
+
+    /// Call this method before a clone, because the old version's binaries cannot clone the upgraded cluster.
+    func switchBinariesIfUpgraded(isolation: isolated any Actor = #isolation) async throws(JobFailure) {
+        guard let directory = try await findUpgradedBinaries() else { return }
+        try await upgrader.useBinaries(in: directory)
+        await applier.reload()
+    }
+
+    /// Whether a replica has caught up with the upgraded cluster. The replica is contacted, because its member key
+    /// remains in the DCS for a while after it has failed.
+    func isUpgradedReplicaRunning(in state: Cluster) async -> Bool {
+        for replica in replicaProgress.caughtUpReplicas(in: state)
+        where await monitor.isReachable(replica, by: time.now + Timeouts.query) {
+            return true
+        }
+        return false
+    }
+
+    /// Deletes the pre-upgrade data once a replica has made it redundant. It is called at the end of every cycle.
+    func deleteRedundantDataInBackground() {
+        guard postgres.latest.hasPreUpgradeDataCopy, postgres.status.running != nil, let state = cluster.current,
+            !replicaProgress.caughtUpReplicas(in: state).isEmpty
+        else { return }
+        Task { [upgrader] in await upgrader.deletePreUpgradeData() }
+    }
+}
