@@ -1,5 +1,6 @@
 """Parts of scripts/test-machines for `patronictl restart --rolling`."""
 import json
+import re
 import statistics
 import time
 from collections.abc import Sequence
@@ -78,7 +79,8 @@ def concurrency(nodes: Nodes, writer: ContinuousWriter) -> None:
         expect(sql(leader, 'SELECT count(*) FROM pg_stat_replication') != '0', 'both replicas are down')
     outputs = [process.communicate()[0] for process in processes]
     expect(any('Success' in output for output in outputs), f'no command has succeeded: {outputs}')
-    expect(all('Success' in output or 'another rolling restart' in output for output in outputs), str(outputs))
+    expect(all('Success' in output or re.search('another rolling restart|rolling restart is in progress', output)
+               for output in outputs), str(outputs))
     writer.verify()
 
 

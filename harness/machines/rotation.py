@@ -157,6 +157,55 @@ def rotate_killed(site: Site) -> None:
         writer.verify()
 
 
+def rotate_abort(site: Site) -> None:
+    """Each rotation is killed at every step, and cancelled on another node."""
+    (*nodes, witness), _ = cluster(site, 3, witnesses=1)
+    refuses(nodes[0], 'patroni rotate ca --abort --yes', 'no rotation is in progress')
+    keep_credentials(nodes[2])
+    with ContinuousWriter(nodes) as writer:
+        for kind, steps in STEPS.items():
+            for index, words in enumerate(steps):
+                process = start_until(nodes[index % 3], f'patroni rotate {kind} --yes', words)
+                time.sleep(0.3)
+                nodes[index % 3].kill(process)
+                output = nodes[(index + 1) % 3].attempt(f'patroni rotate {kind} --abort --yes')[1]
+                expect('was cancelled' in output, output)
+                say(f'cancelled at "{words}"')
+                until(lambda: expect_finished([*nodes, witness]))
+                expect(healthy(nodes, [*nodes, witness]) is nodes[0], 'the primary has changed')
+                expect(all(len(access(nodes[2], node)) == 5 for node in nodes), 'the previous credentials do not work')
+        nodes[0].run('patroni rotate passwords --yes')
+        writer.verify()
+
+
+def rotate_gaps(site: Site) -> None:
+    """A delayed replica and a proxy do not keep sessions open, and retired passwords do not return."""
+    nodes, _ = cluster(site, 3)
+    pg1, pg2, pg3 = nodes
+    pg3.run("echo '{tags: {nofailover: true, nosync: true}, postgresql: {recovery_conf: {recovery_min_apply_delay: 40s}}}'"
+            ' > /etc/patroni/delay.yml; systemctl reload patroni')
+    until(lambda: expect(sql(pg3, 'SHOW recovery_min_apply_delay') == '40s', 'the replica is not delayed'))
+    pg2.run('cp /etc/patroni/patroni.yml /root/old.yml')
+    pg2.run(f'{CONTROL} show-config > /tmp/dynamic.yml')
+    login = f'PGPASSWORD={password(pg1, "superuser")} psql -U postgres -c "SELECT pg_sleep(3600)" -h'
+    early = [pg2.start(f'{login} {pg1.address}'), pg1.start(f'{login} 127.0.0.1')]
+    process = start_until(pg1, 'patroni rotate passwords --yes', 'change the PostgreSQL')
+    for session in early:
+        session.communicate(timeout=20)
+    late = pg2.start(f'{login} {pg3.address}')
+    refuses(pg2, f'{CONTROL} restart shop --rolling --force', 'a credential rotation is in progress')
+    shows(pg2, f'{CONTROL} list', 'Credential rotation (patroni rotate passwords on pg1)')
+    expect('Unix socket' in process.communicate()[0], 'the remaining sessions are not mentioned')
+    late.communicate(timeout=10)
+    pg2.run(f'{CONTROL} edit-config --replace /tmp/dynamic.yml --force; {CONTROL} show-config | grep retired')
+    pg2.run('cp /etc/patroni/patroni.yml /root/new.yml; cat /root/old.yml > /etc/patroni/patroni.yml; systemctl reload patroni')
+    shows(pg2, 'journalctl -u patroni', 'passwords that "patroni rotate" has replaced')
+    shows(pg1, f'{CONTROL} why', 'contain credentials that a rotation has replaced')
+    pg2.run('cat /root/new.yml > /etc/patroni/patroni.yml')
+    until(lambda: pg1.run(f'{CONTROL} switchover --force | grep Successfully'))
+    until(lambda: expect(sql(pg2, 'SELECT count(*) FROM pg_stat_replication') == '2', 'a replica is not streaming'))
+
+
 def rotate_down(site: Site) -> None:
     """A former primary with diverged WAL, a replica and a witness miss rotations, and return with their data."""
     (pg1, pg2, pg3, witness), _ = cluster(site, 3, witnesses=1)

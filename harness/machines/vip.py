@@ -133,7 +133,7 @@ def power_off(node: Machine) -> None:
 
 
 @contextlib.contextmanager
-def keeping_address(node: Machine, situation: str) -> Iterator[None]:
+def keeping_address(node: Machine, situation: str, address: str = IPV4) -> Iterator[None]:
     """Fail if a virtual IP is removed from the node, however briefly, while the block runs."""
     with subprocess.Popen(['ip', '-n', node.network, '-o', 'monitor', 'address'], stdout=subprocess.PIPE, text=True) as monitor:
         try:
@@ -141,7 +141,7 @@ def keeping_address(node: Machine, situation: str) -> Iterator[None]:
         finally:
             monitor.terminate()
         events = monitor.communicate()[0]
-    expect('Deleted' not in events and has_address(node), f'{node.name} lost an address {situation}: {events[-500:]}')
+    expect('Deleted' not in events and has_address(node, address), f'{node.name} lost an address {situation}: {events[-500:]}')
     say(f'{node.name} kept the addresses {situation}')
 
 
@@ -207,11 +207,12 @@ def check_conflicts(nodes: Sequence[Machine], leader: Machine, host: Application
     replica.run(f'ip address add {IPV4}/24 dev eth0')
     shows(leader, f'{CONTROL} why', 'is assigned to more than one node')
     replica.run(f'ip address delete {IPV4}/24 dev eth0')
-    leader.run('systemctl stop patroni-vip')
+    leader.run(f'{CONTROL} pause --wait; systemctl stop patroni-vip')
     shows(replica, f'{CONTROL} why', f'The leader {leader.name} does not hold virtual IP {IPV4}')
     shows(replica, f'{CONTROL} why', f'The patroni-vip service is not running on {leader.name}')
     leader.run('systemctl start patroni-vip')
     expect_holder(nodes, leader)
+    leader.run(f'{CONTROL} resume --wait')
     say('conflicts and a missing address are reported')
 
 

@@ -50,7 +50,7 @@ class Cluster:
     """
 
     def __init__(self, setup: Setup, programs: Programs, seed: int, cleanup: contextlib.ExitStack) -> None:
-        self.setup, self.is_python = setup, programs.is_python()
+        self.setup, self.is_python, self.newest_postgres = setup, programs.is_python(), programs.newest_postgres
         self.sandbox = Sandbox(f'soak-{seed}.', password='secret')
         cleanup.callback(self.sandbox.clean)
         self.dir = self.sandbox.dir

@@ -74,8 +74,11 @@ class Recovery:
         if (self._cluster.read_key('config') or {}).get('pause'):
             self._cluster.control(['resume', SCOPE])
             return Problem('the cluster is in maintenance mode')
-        if (self._cluster.read_key('restore') or {}).get('step', 'done') not in ('done', 'failed', 'cancelled'):
-            return Problem('a restore is in progress')
+        for kind in ('restore', 'upgrade'):
+            if (self._cluster.read_key(kind) or {}).get('step', 'done') not in ('done', 'failed', 'cancelled'):
+                return Problem(f'the {kind} is in progress')
+        if (claim := self._cluster.read_key('operation') or {}).get('phase') in ('preparing', 'committed'):
+            return Problem(f'the operation key is still claimed for {claim.get("kind")}')
         primaries = [node for node in self._cluster.nodes if node.is_primary]
         if len(primaries) != 1:
             return Problem(f'{len(primaries)} servers are primaries', needs_leader=not primaries)

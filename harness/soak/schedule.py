@@ -11,7 +11,7 @@ from .cluster_setup import Setup
 
 PRIMARY, REPLICA, TRIGGER = 'primary', 'replica', 'trigger'
 # The manual offers no automatic recovery if one of these actions overlaps another, because each can remove a copy of the data.
-EXCLUSIVE = {'lose-disk', 'reinit', 'restore'}
+EXCLUSIVE = {'lose-disk', 'reinit', 'restore', 'upgrade'}
 
 
 @dataclass(frozen=True)

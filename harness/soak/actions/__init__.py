@@ -1,6 +1,6 @@
 """Everything that a schedule can do to a cluster. Importing a module registers its actions."""
 
-from . import backups, commands, diagnostics, faults, load, slowness
+from . import backups, commands, diagnostics, faults, load, slowness, upgrades
 from .registry import ACTIONS, FAULT, OPERATOR, Action, Context, Skipped
 
 __all__ = [
@@ -16,4 +16,5 @@ __all__ = [
     'faults',
     'load',
     'slowness',
+    'upgrades',
 ]
