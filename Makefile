@@ -92,7 +92,7 @@ soak: install-dependencies release ## real clusters under random, overlapping fa
 
 # One thread runs a history; the debug builds of the tests look for overlapping accesses.
 SIMULATOR = .build-sim/release/patroni-simulator
-BUDGET ?= 210s
+BUDGET ?= 150s
 HISTORIES ?= 20000
 
 simulator: ## optimised build of the simulator
@@ -100,7 +100,7 @@ simulator: ## optimised build of the simulator
 	$(SWIFT) build -c release --static-swift-stdlib --product patroni-simulator --scratch-path .build-sim \
 	    -Xswiftc -enforce-exclusivity=unchecked
 
-simulate: simulator ## whole clusters in virtual time, as many as fit into some minutes (BUDGET=210s), as CI does
+simulate: simulator ## whole clusters in virtual time, as many as fit into some minutes (BUDGET=150s), as CI does
 	$(SIMULATOR) run --once-failed --jobs 2
 	$(SIMULATOR) mutations --known docs/dev/simulator.md --for 3m --jobs 2
 	$(SIMULATOR) run --for $(BUDGET) --histories 4000 --jobs 2

@@ -29,7 +29,7 @@ package final class MajorUpgrader {
     /// the rehearsal first, and the leader does not repeat it within this time.
     private static let rehearsalValidity: Duration = .seconds(120)
 
-    /// The timeout of the long steps. The duration of pg_upgrade grows with the size of the schema.
+    /// The duration of pg_upgrade grows with the size of the schema.
     private static let stepTimeout: Duration = .seconds(6 * 3600)
 
     private let instance: LocalInstance
@@ -111,12 +111,11 @@ package final class MajorUpgrader {
         let rehearsedSettings = instance.settings
         do throws(JobFailure) {
             let subject = try await readUpgradeContext(request, by: deadline)
-            (report.oldVersion, report.replicationClientNames) = (
-                subject.facts.version, subject.facts.physicalReceiverNames
-            )
+            report.oldVersion = subject.facts.version
+            report.replicationClientNames = subject.facts.physicalReceiverNames
             report.binDirectory = subject.newBinaries.binDirectory.string
-            report.addFinding(
-                .ok, "found PostgreSQL \(request.version) binaries in \"\(subject.newBinaries.binDirectory)\"")
+            let directory = subject.newBinaries.binDirectory
+            report.addFinding(.ok, "found PostgreSQL \(request.version) binaries in \"\(directory)\"")
             try await subject.checkPreconditions(&report, by: deadline)
             if report.hasPassed {
                 try await UpgradeRehearsal(context: subject, connectionString: connections.maintenanceConnectionString)
@@ -213,10 +212,7 @@ package final class MajorUpgrader {
                 log.info("keeping the old data directory as \"\(old)\" until an up-to-date replica exists")
             case .tablespacesOnly:
                 log.warning(
-                    """
-                    the old data directory "\(old)" is no longer usable and must never be started. HINT: You can \
-                    delete it.
-                    """
+                    "the old data directory \"\(old)\" is no longer usable and must never be started. HINT: You can delete it."
                 )
             case nil: log.warning("keeping the old data directory as \"\(old)\" until you delete it")
             }
@@ -281,7 +277,9 @@ package final class MajorUpgrader {
     /// A failure of ANALYZE does not fail the upgrade, because missing statistics only make queries slow.
     package func complete(_ plan: MajorUpgrade) async -> MajorUpgrade {
         var plan = plan
-        do throws(JobFailure) { try await analyze(by: time.now + Self.stepTimeout) } catch {
+        await deleteOldClusterData(.tablespacesOnly)
+        let login = connections.maintenanceConnectionString
+        do throws(JobFailure) { try await instance.binaries.analyze(login, by: time.now + Self.stepTimeout) } catch {
             let advice = Finding(
                 .notice, "could not collect optimizer statistics: \(error)",
                 hint: "Run \"vacuumdb --all --analyze-in-stages\".")
@@ -289,23 +287,6 @@ package final class MajorUpgrader {
             plan.postUpgradeAdvice = (plan.postUpgradeAdvice ?? []) + [advice.text]
         }
         return plan
-    }
-
-    /// Collects planner statistics with vacuumdb. pg_upgrade migrates no statistics before PostgreSQL 18, and only some
-    /// of them in later versions.
-    private func analyze(by deadline: Moment) async throws(JobFailure) {
-        await deleteOldClusterData(.tablespacesOnly)
-        let version = await instance.binaries.majorVersion(by: deadline) ?? 0
-        var login = connections.maintenanceConnectionString
-        var environment = PgUpgrade.environment(version: version)
-        (environment["PGPASSWORD"], login["password"], login["options"]) = (login["password"], nil, nil)
-        var arguments = ["--all", "--analyze-in-stages", "--maintenance-db=\(login.text(version: version * 10000))"]
-        if version >= 18 { arguments.append("--missing-stats-only") }
-        do throws(ProgramError) {
-            let result = try await instance.binaries.run(
-                instance.binaries.path(.vacuum), arguments, environment: environment, by: deadline)
-            if !result.isSuccess { throw ProgramError.notStarted(executable: "vacuumdb", reason: result.errorSummary) }
-        } catch { throw JobFailure(error.description) }
     }
 
     // MARK: Upgrading a replica
@@ -361,10 +342,8 @@ package final class MajorUpgrader {
         if let refusal = JobToken.current.reasonToAbort(at: time.now) { throw JobFailure(refusal) }
         if discardsOldTables {
             log.warning(
-                """
-                deleting the table files of the old PostgreSQL version to make room for a base backup of the \
-                upgraded primary
-                """)
+                "deleting the table files of the old PostgreSQL version to make room for a base backup of the upgraded primary"
+            )
             try await replica.discardOldTables()
         }
         do throws(JobFailure) {

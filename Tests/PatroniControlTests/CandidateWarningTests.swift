@@ -1,10 +1,11 @@
-// `patronictl switchover` warns if the candidate would lose a failover slot or the virtual IP.
+// Commands warn of what they would interrupt or lose: a failover slot, the virtual IP, or a running backup.
 
 import Logging
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniHTTP
 import PatroniPlatform
+import PatroniPorts
 import PatroniSupport
 import Synchronization
 import TestSupport
@@ -43,6 +44,29 @@ import Testing
         #expect(warnings(leader: ["virtual_ip": report], candidate: ["virtual_ip": report]).count == 1)
         #expect(warnings(leader: ["virtual_ip": report], candidate: nil).count == 1)
         #expect(warnings(leader: [:], candidate: nil) == [])
+    }
+
+    private final class BackingUpAPI: RequestHandler {
+        func immediateResponse(to request: ServerRequest) -> ServerResponse? { nil }
+        func respond(_ request: ServerRequest) async -> ServerResponse {
+            .text(200, #"{"backup": {"running": true}, "findings": []}"#)
+        }
+    }
+
+    @Test(arguments: [["restore", "--to", "latest"], ["upgrade", "17"]])
+    func `a running backup is a notice in the plan`(_ command: [String]) async throws {
+        let port = TestPorts.next()
+        let cluster = try await ClusterOnPaper(apiPort: port)
+        let identifier = try #require(SystemIdentifier("7000000000000000001"))
+        #expect(await cluster.stores[0].writeInitialize(identifier, by: SystemClock().now + .seconds(60)).isWritten)
+        let server = HTTPServer(handler: BackingUpAPI(), log: Logger(label: "test"))
+        try await server.apply(ServerOptions(listen: Endpoint(host: "127.0.0.1", port: port)))
+        let run = await cluster.run(command + ["--check"], typing: [])
+        await server.stop(by: SystemClock().now + .seconds(2))
+        await cluster.remove()
+        #expect(
+            run.output.contains("notice the \(command[0]) cancels the backup that is running on alpha"), "\(run.output)"
+        )
     }
 
     @Test func `a forced switchover warns on standard error and continues`() async throws {

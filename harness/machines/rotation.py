@@ -3,6 +3,7 @@ import re
 import subprocess
 import time
 from collections.abc import Sequence
+from functools import partial
 
 from .checks import CONTROL, cluster, expect, healthy, invitation, refuses, shows, sql
 from .site import Machine, Site, say, until
@@ -163,12 +164,14 @@ def rotate_abort(site: Site) -> None:
     refuses(nodes[0], 'patroni rotate ca --abort --yes', 'no rotation is in progress')
     keep_credentials(nodes[2])
     with ContinuousWriter(nodes) as writer:
-        for kind, steps in STEPS.items():
+        # The last step of a password rotation is too brief to be interrupted reliably.
+        for kind, steps in (('ca', STEPS['ca']), ('passwords', STEPS['passwords'][:-1])):
             for index, words in enumerate(steps):
                 process = start_until(nodes[index % 3], f'patroni rotate {kind} --yes', words)
-                time.sleep(0.3)
+                time.sleep(0.1)
                 nodes[index % 3].kill(process)
-                output = nodes[(index + 1) % 3].attempt(f'patroni rotate {kind} --abort --yes')[1]
+                # The command is refused while an etcd member is still restarting.
+                output = until(partial(nodes[(index + 1) % 3].run, f'patroni rotate {kind} --abort --yes'))
                 expect('was cancelled' in output, output)
                 say(f'cancelled at "{words}"')
                 until(lambda: expect_finished([*nodes, witness]))
@@ -233,6 +236,7 @@ def rotate_down(site: Site) -> None:
             if down is not witness:
                 shows(down, 'systemctl status --full patroni', MISSED)
                 shows(down, f'{CONTROL} why', MISSED)
+                until(partial(down.run, '! runuser -u postgres -- pg_isready'))
                 expect(not re.search(rf'\| {down.name} ', pg2.run(f'{CONTROL} list')), 'the node has registered')
             clones = down.run('journalctl -u patroni').count('basebackup')
             down.run(invitation(pg2.run('patroni token')), loud=True)

@@ -13,7 +13,7 @@ METRICS = ("printf 'GET /metrics HTTP/1.0\\r\\n\\r\\n' | timeout 10 openssl s_cl
 
 
 def client_port(node: Machine, state: str) -> None:
-    call('ip', '-n', node.site.switch, 'link', 'set', f'{node.name}-clients', 'master', 'switch', state)
+    call('ip', '-n', node.site.switch, 'link', 'set', f'{node.name}-clients', 'master', 'clients', state)
 
 
 def add_client_interface(node: Machine) -> None:
@@ -29,7 +29,7 @@ def check_lost_carrier(nodes: Sequence[Machine]) -> None:
     client_port(old, 'down')
     start = time.monotonic()
     shows(old, f'{CONTROL} why', 'is down or has no carrier')
-    shows(old, METRICS.format(old.address), 'patroni_virtual_ip_serving 0')
+    shows(old, METRICS.format(old.address), 'patroni_virtual_ip_serving 0 patroni_virtual_ip_ready 0')
     until(lambda: expect(healthy(nodes) is not old, 'the leader has not switched over'))
     say(f'{old.name} had no carrier, and had switched over after {time.monotonic() - start:.0f} s')
     new = ready(nodes)
@@ -38,8 +38,11 @@ def check_lost_carrier(nodes: Sequence[Machine]) -> None:
         client_port(node, 'down')
     time.sleep(20)
     expect(healthy(nodes) is new, 'the leader has switched over to a member without a carrier')
-    for node in nodes:
+    for node in sorted(nodes, key=lambda node: node is new):
         client_port(node, 'up')
+        time.sleep(2)
+    time.sleep(10)
+    expect(healthy(nodes) is new, 'the leader has switched over because its carrier returned last')
 
 
 def check_service(nodes: Sequence[Machine]) -> None:
@@ -74,6 +77,7 @@ def check_waiting_client(nodes: Sequence[Machine]) -> None:
 
 def vip_failures(site: Site) -> None:
     nodes = [site.machine(f'pg{number}', number) for number in (1, 2, 3)]
+    call('ip', '-n', site.switch, 'link', 'add', 'clients', 'up', 'type', 'bridge')
     for node in nodes:
         add_client_interface(node)
     join = invitation(nodes[0].run(f'patroni init shop --yes --synchronous --address {nodes[0].address} --vip {ADDRESS}/24'))

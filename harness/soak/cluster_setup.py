@@ -50,6 +50,11 @@ class Setup:
     def is_mixed(self) -> bool:
         return any(member.program != TESTED for member in self.members)
 
+    @property
+    def is_upgradable(self) -> bool:
+        """Debian 12's pgBackRest does not support the newest PostgreSQL, and logical slots do not survive an upgrade from 15."""
+        return not (self.uses_newest_postgres or self.is_mixed or self.has_backups or self.has_consumer)
+
     def with_programs(self, available: set[str]) -> Setup:
         """Return the setup in which the build under test replaces every program that is not available."""
         return replace(

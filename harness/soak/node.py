@@ -40,7 +40,8 @@ class Node(Host):
         member = setup.members[index]
         self.dir, self.program, self.tags = sandbox.dir / member.name, member.program, member.tags
         self.dir.mkdir()
-        self.disk = Disk(self.dir / 'disk', sandbox.dir / f'volatile/disk{index}', 1024)
+        # An upgrade requires 1 GB of free space.
+        self.disk = Disk(self.dir / 'disk', sandbox.dir / f'volatile/disk{index}', 1536 if setup.is_upgradable else 1024)
         self.log_disk = Disk(self.dir / 'log', sandbox.dir / f'volatile/log{index}', 256)
         super().__init__(member.name, network.address(index + 1), sandbox, network)
         self.data, self.log = self.dir / 'disk/data', self.dir / 'log/agent.log'

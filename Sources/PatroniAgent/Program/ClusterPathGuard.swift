@@ -92,7 +92,7 @@ actor ClusterPathGuard: DCSClient {
                 bypassingCache
                 ? try await wrappedClient.readLatestCluster(by: deadline)
                 : try await wrappedClient.readCluster(by: deadline)
-        } catch { throw rotationGuard?.explaining(error) ?? error }
+        } catch { throw await rotationGuard?.explaining(error) ?? error }
         try await rotationGuard?.check(cluster, by: deadline)
         return cluster
     }

@@ -16,6 +16,8 @@ actor MissedRotationGuard {
     private var comparedWith: [String] = []
     /// Stays true until the agent restarts, because new credentials on disk are not in use before then.
     private var hasMissedRotation = false
+    /// Whether this agent has been a working member. A DCS error is then an outage, whatever its files contain.
+    private var hasPassedCheck = false
 
     init(name: MemberName, scope: String, loader: ConfigurationLoader) {
         (self.name, self.loader) = (name, loader)
@@ -26,10 +28,11 @@ actor MissedRotationGuard {
     /// file cannot demote the primary.
     func check(_ cluster: Cluster, by deadline: Moment) async throws(DCSError) {
         let record = RotationRecord(dynamicConfiguration: cluster.configuration?.values)
-        if cluster.leaderName == name { return }
+        hasPassedCheck = cluster.leaderName == name
+        if hasPassedCheck { return }
         if record.excludes(name.text) {
             throw DCSError(
-                .unavailable,
+                .excluded,
                 """
                 a credential rotation is in progress without \(name), which therefore stays out of the cluster. HINT: \
                 Wait for "patroni rotate" to finish. If it was interrupted, run it again.
@@ -40,14 +43,17 @@ actor MissedRotationGuard {
         {
             (hasMissedRotation, comparedWith) = (isRetired, record.retired)
         }
-        if hasMissedRotation { throw DCSError(.unavailable, RotationRecord.missedRotationMessage(node: name.text)) }
+        if hasMissedRotation { throw DCSError(.excluded, RotationRecord.missedRotationMessage(node: name.text)) }
+        hasPassedCheck = true
     }
 
     /// Adds instructions to a DCS error if patroni-care has detected a missed rotation. The marker file is on tmpfs, so
     /// the check does not block.
-    nonisolated func explaining(_ error: DCSError) -> DCSError {
+    func explaining(_ error: DCSError) -> DCSError {
         guard FileReading.exists(marker) else { return error }
-        return DCSError(error.kind, "\(RotationRecord.missedRotationMessage(node: name.text)) (\(error))")
+        return DCSError(
+            hasPassedCheck ? error.kind : .excluded,
+            "\(RotationRecord.missedRotationMessage(node: name.text)) (\(error))")
     }
 
     private static func hasRetiredCredentials(_ record: RotationRecord, _ loader: ConfigurationLoader) -> Bool {

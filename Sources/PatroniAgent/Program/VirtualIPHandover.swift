@@ -9,8 +9,9 @@ import PatroniPorts
 import PatroniSupport
 
 struct VirtualIPHandover: Sendable {
-    /// How long the problem must last. It is longer than a restart of patroni-vip or the negotiation of a link.
-    static let tolerance = Duration.seconds(10)
+    /// How long both the problem and the candidate must last. It is longer than a restart of patroni-vip, and than the
+    /// time between the returns of the links after a switch has restarted.
+    private static let tolerance = Duration.seconds(10)
     /// The minimum time between two requests, in case the switchover is cancelled.
     private static let retryInterval = Duration.seconds(60)
 
@@ -24,10 +25,11 @@ struct VirtualIPHandover: Sendable {
         while !Task.isCancelled {
             let snapshot = status.current
             if snapshot.cluster?.leaderName == snapshot.name, snapshot.state == .running,
-                let problem = await VirtualIPReport.read(snapshot.virtualIP, time: time)?.outage
+                let problem = await VirtualIPReport.read(snapshot.virtualIP, time: time)?.outage,
+                let candidate = await findCandidate(snapshot)
             {
                 due = due ?? time.now + Self.tolerance
-                if due.map({ time.now >= $0 }) == true, await requestSwitchover(because: problem) {
+                if due.map({ time.now >= $0 }) == true, await requestSwitchover(to: candidate, because: problem) {
                     due = time.now + Self.retryInterval
                 }
             } else {
@@ -37,20 +39,24 @@ struct VirtualIPHandover: Sendable {
         }
     }
 
-    /// Returns whether a request was sent.
-    private func requestSwitchover(because problem: String) async -> Bool {
-        let (me, settings) = (status.current.name, status.current.settings)
-        guard !settings.isPaused, let cluster = try? await backend.readCluster(), cluster.leaderName == me,
-            cluster.failover == nil, cluster.operation == .idle
-        else { return false }
-        let check = await HandoverCheck(FailoverRequest(leader: me, candidate: nil), in: cluster, settings) {
+    private func findCandidate(_ snapshot: StatusSnapshot) async -> MemberName? {
+        guard !snapshot.settings.isPaused, let cluster = snapshot.cluster else { return nil }
+        let request = FailoverRequest(leader: snapshot.name, candidate: nil)
+        let check = await HandoverCheck(request, in: cluster, snapshot.settings) {
             await backend.fetchJSON("why", from: $0)
         }
         let candidates = check.candidates.filter { $0.losses.isEmpty && $0.member.replicationState == "streaming" }
-        guard let candidate = candidates.map(\.member).max(by: { $0.tags.failoverPriority < $1.tags.failoverPriority })
+        return candidates.map(\.member).max { $0.tags.failoverPriority < $1.tags.failoverPriority }?.name
+    }
+
+    /// Returns whether a request was sent.
+    private func requestSwitchover(to candidate: MemberName, because problem: String) async -> Bool {
+        let me = status.current.name
+        guard let cluster = try? await backend.readCluster(), cluster.leaderName == me, cluster.failover == nil,
+            cluster.operation == .idle
         else { return false }
-        log.warning("switching over to \"\(candidate.name)\", because \(problem) on this node")
-        _ = await backend.writeFailover(FailoverRequest(leader: me, candidate: candidate.name), ifVersion: nil)
+        log.warning("switching over to \"\(candidate)\", because \(problem) on this node")
+        _ = await backend.writeFailover(FailoverRequest(leader: me, candidate: candidate), ifVersion: nil)
         backend.wakeLoop()
         return true
     }

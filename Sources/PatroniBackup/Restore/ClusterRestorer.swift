@@ -46,10 +46,8 @@ package final class ClusterRestorer {
         while isBusy {
             if Task.isCancelled || time.now >= deadline {
                 throw JobFailure(
-                    """
-                    another restore, check or deletion is running on this member. HINT: Repeat the command when it \
-                    has finished.
-                    """)
+                    "another restore, check or deletion is running on this member. HINT: Repeat the command when it has finished."
+                )
             }
             await time.sleep(until: time.now + .milliseconds(50))
         }
@@ -191,11 +189,8 @@ package final class ClusterRestorer {
                 try FileReading.entryNames(in: layout.dataDirectory.appending("pg_wal/archive_status"))
             }
             if let name = pending.filter({ $0.hasSuffix(".ready") }).min() {
-                throw JobFailure(
-                    """
-                    the primary could not archive WAL file \(name.dropLast(".ready".count)). HINT: Check the primary's \
-                    log for errors from archive_command.
-                    """)
+                let hint = "HINT: Check the primary's log for errors from archive_command."
+                throw JobFailure("the primary could not archive WAL file \(name.dropLast(".ready".count)). \(hint)")
             }
             let staged = try await prepareSwap(in: layout, control)
             var committed = plan
@@ -399,17 +394,6 @@ package final class ClusterRestorer {
         } catch { report.addFinding(.blocking, error.explanation) }
         return report
     }
-}
-
-/// Converts a `BackupError` to a `JobFailure`, whose text is a single line.
-@PostgresActor
-private func runBackupOperation<Value>(_ body: () async throws(BackupError) -> Value) async throws(JobFailure) -> Value
-{
-    do throws(BackupError) { return try await body() } catch { throw JobFailure(error.finding.text) }
-}
-
-extension BackupError {
-    fileprivate var finding: Finding { Finding(.blocking, message, hint: hint) }
 }
 
 extension ClusterRestorer: ClusterRestoring {}

@@ -12,6 +12,8 @@ package struct DCSError: Error, Sendable, Hashable, Codable, CustomStringConvert
         case denied
         /// The response from the DCS is malformed.
         case protocolViolation
+        /// This member has missed a credential rotation, and is not allowed to use the cluster's keys.
+        case excluded
     }
 
     package var kind: Kind

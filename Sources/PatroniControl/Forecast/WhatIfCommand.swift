@@ -44,17 +44,32 @@ struct WhatIfCommand: ControlCommand {
             }
             try requireSubjectExists(of: event, in: live)
             var answer = WhatIfResult(event, live)
-            if case .switchover(let candidate) = event {
-                let request = FailoverRequest(leader: live.leader, candidate: candidate)
-                let warnings = await session.handoverWarnings(for: request, in: live.cluster, live.settings)
-                answer.forecast.remarks += warnings.map(\.message)
-                answer.forecastIfAllReachable?.remarks += warnings.map(\.message)
-            }
+            let warnings = await handoverWarnings(of: answer.forecast, in: live, session).map(\.message)
+            answer.forecast.remarks += warnings
+            answer.forecastIfAllReachable?.remarks += warnings
             session.show(answer.lines, answer.json, format)
         case .applyConfigurationFile(let file):
             let preview = try previewConfigurationFile(file, on: live)
             session.show(preview.lines, preview.json, format)
         }
+    }
+
+    /// Returns what clients would lose with each member that the event can make the leader.
+    private func handoverWarnings(of forecast: Forecast, in live: LiveCluster, _ session: ControlSession) async
+        -> [Finding]
+    {
+        var candidates: [MemberName?] = forecast.possibleNextLeaders.filter { $0 != live.leader }
+        if case .switchover(let candidate) = forecast.event {
+            candidates = [candidate]
+        } else if live.unreachableMembers.contains(where: { $0 == live.leader }) {
+            return []
+        }
+        var warnings: [Finding] = []
+        for candidate in candidates {
+            let request = FailoverRequest(leader: live.leader, candidate: candidate)
+            warnings += await session.handoverWarnings(for: request, in: live.cluster, live.settings)
+        }
+        return warnings
     }
 
     private func requireSubjectExists(of event: WhatIf, in live: LiveCluster) throws(ControlError) {

@@ -41,6 +41,11 @@ struct ReplacementPrecheck {
                 hint: "Run the command on the primary cluster, and then re-create the standby cluster.")
         }
         guard hasPassed, let leader = view.cluster.leaderMember else { return }
+        if RotationRecord(dynamicConfiguration: view.cluster.configuration?.values).inProgress != nil {
+            clusterReport.addFinding(
+                .notice, "a credential rotation has not finished, and the agent's roles keep their current passwords",
+                hint: "Repeat or cancel \"patroni rotate\" after the \(kind.rawValue).")
+        }
         if commitsWillWaitForReplica {
             clusterReport.addFinding(
                 .notice,

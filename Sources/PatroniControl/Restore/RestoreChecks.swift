@@ -1,7 +1,6 @@
 // The checks and the texts that are specific to a restore.
 
 import PatroniClusterModel
-import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 
@@ -21,11 +20,6 @@ extension ReplacementPrecheck {
         if let last = cluster.currentRestore?.switches.last, last.request == request {
             clusterReport.addFinding(
                 .notice, "the cluster was already restored to this target at \(LocalTime.timestamp(last.time))")
-        }
-        if RotationRecord(dynamicConfiguration: cluster.configuration?.values).inProgress != nil {
-            clusterReport.addFinding(
-                .notice, "a credential rotation has not finished, and the restored data gets the current passwords",
-                hint: "Repeat \"patroni rotate\" after the restore.")
         }
         let present = Set(cluster.members.map(\.name.slotName))
         let slots = view.settings.useSlots ? cluster.status.retainedSlots ?? [] : []

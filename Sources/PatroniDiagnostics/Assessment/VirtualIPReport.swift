@@ -144,6 +144,25 @@ package struct VirtualIPSummary: Sendable, Hashable {
             }
             if let report { problems += Self.serviceProblems(report, on: name) }
         }
+        if let leader = cluster.leaderMember, leader.isRunning, reports[leader.name]??.outage != nil {
+            let able = members.filter { $0.key != leader.name && $0.value?.canHold(addresses) == true }.map(\.key)
+            problems.append(Self.handoverMessage(able: able, sync: cluster.sync))
+        }
+    }
+
+    /// `able` lists the replicas that could serve the addresses.
+    private static func handoverMessage(able: [MemberName], sync: SyncState) -> String {
+        if able.isEmpty { return "The leader does not switch over, because no other member can serve the virtual IP." }
+        guard sync.isEmpty || able.contains(where: sync.hasStandby) else {
+            return """
+                The leader does not switch over, because no synchronous standby can serve the virtual IP. To make \
+                another replica synchronous, tag the current standby nosync.
+                """
+        }
+        return """
+            The leader switches over after 10 s, unless the cluster is in maintenance mode, an operation or a switchover \
+            is pending, or a failover slot would be lost.
+            """
     }
 
     private static func serviceProblems(_ report: VirtualIPReport, on name: MemberName) -> [String] {

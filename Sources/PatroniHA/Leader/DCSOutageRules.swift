@@ -67,6 +67,20 @@ enum DCSOutageRules {
                     ? .act(.startJob(.demote(.withoutDCS)), because: .demotedDCSUnreachable) : nil
             },
             Rule(
+                "excluded",
+                """
+                If this member has missed a credential rotation, the agent keeps PostgreSQL stopped, because that server \
+                would accept the old credentials and serve stale data.
+                """
+            ) { situation in
+                guard case .unreachable(let failure) = situation.observation.dcs, failure.kind == .excluded,
+                    situation.job == nil
+                else { return nil }
+                return situation.server == .stopped
+                    ? .endCycle(.dcsUnreachable(failure), again: .seconds(1))
+                    : .act(.startJob(.demote(.withoutDCS)), because: .dcsUnreachable(failure))
+            },
+            Rule(
                 "demoted",
                 """
                 If the DCS is unreachable and PostgreSQL is stopped, the agent starts PostgreSQL read-only. This \

@@ -6,10 +6,7 @@ enum MajorUpgradeRules {
     static let table = RuleTable(
         "upgrading",
         "The DCS contains the plan of a major upgrade that requires an action from this member.",
-        when: {
-            $0.ruleState.bootstrap == .inactive && !$0.isPaused
-                && (dataPredatesUpgrade($0) || $0.isSwitchDue($0.cluster?.upgrade))
-        },
+        when: { $0.ruleState.bootstrap == .inactive && (mustYield($0) || $0.isSwitchDue($0.cluster?.upgrade)) },
         [
             Rule(
                 "old-primary",
@@ -77,6 +74,14 @@ enum MajorUpgradeRules {
                 return .act(.startJob(.majorUpgrade), because: .upgrading(to: plan.targetVersion))
             },
         ])
+
+    /// In maintenance mode, a member with the old data is left alone, but it must not win the leader lock. It would replace
+    /// the upgraded member in `/sync`.
+    private static func mustYield(_ situation: Situation) -> Bool {
+        guard dataPredatesUpgrade(situation) else { return false }
+        return !situation.isPaused
+            || !situation.mayBeWritable && (situation.isLeaderLockFree || situation.holdsLeaderLock)
+    }
 
     static func dataPredatesUpgrade(_ situation: Situation) -> Bool {
         guard let control = situation.controlData else { return false }

@@ -82,7 +82,9 @@ struct RotateCommand: NodeCommand {
         let claim = try await host.claim(.rotation, for: "patroni rotate \(kind.rawValue)", progress: "starting")
         try await claim.endAfter { [host, steps] () throws(NodeError) in
             if abort, try await procedure.withdrawIfUnused() {
-                return host.printLine("The rotation was cancelled. No password or certificate was changed.")
+                return host.printLine(
+                    "The rotation was cancelled. No node had unfinished changes, so the current credentials stay in effect."
+                )
             }
             try await procedure.run(steps, under: claim)
             if stopsEarly {

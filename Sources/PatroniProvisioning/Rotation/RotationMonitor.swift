@@ -89,7 +89,9 @@ actor RotationMonitor {
 
     private func report(_ record: RotationRecord) async throws(NodeError) {
         problems = record.skipped.filter(NodeRecord.isValid(name:)).map(RotationRecord.missedRotationMessage(node:))
-        if let kind = record.inProgress.flatMap(RotationKind.init) {
+        // A restored DCS can lack a rotation that the nodes have begun.
+        let begun = try RotationState.read(host.layout).flatMap { record.retired.contains($0.secrets.id) ? nil : $0 }
+        if let kind = record.inProgress.flatMap(RotationKind.init) ?? begun?.secrets.kind {
             problems = [
                 "A credential rotation has not finished. If \(kind.command) is not running, run it again, or cancel it with --abort."
             ]
@@ -99,8 +101,8 @@ actor RotationMonitor {
             if !record.skipped.contains(node.name), node.role != .witness {
                 problems.append(
                     """
-                    The configuration files on \(node.name) contain credentials that a rotation has replaced. Copy the \
-                    current ones from another node before the agent restarts.
+                    The configuration files on \(node.name) contain credentials that a rotation has replaced. If its \
+                    agent is still working, put the current passwords into those files before the agent restarts.
                     """)
             }
             if !FileReading.exists(marker) { try OwnedFile.write(marker, "", for: .all) }

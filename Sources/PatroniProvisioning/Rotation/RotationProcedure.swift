@@ -76,7 +76,7 @@ struct RotationProcedure: Sendable {
             }
             if progress.contains(where: \.isPastStaging) { return false }
         }
-        try await updateRecord { ($0.inProgress, $0.participants) = (nil, []) }
+        try await withdraw()
         return true
     }
 
@@ -100,6 +100,16 @@ struct RotationProcedure: Sendable {
             (record.inProgress, record.participants) = (nil, [])
             record.retired += [secrets.id, secrets.replaces].filter { !record.retired.contains($0) }
         }
+        return await waitForNodesToFinish()
+    }
+
+    /// Returns when the port of the join service is free again, so that `patroni token` can follow.
+    private func withdraw() async throws(NodeError) {
+        try await updateRecord { ($0.inProgress, $0.participants) = (nil, []) }
+        _ = await waitForNodesToFinish()
+    }
+
+    private func waitForNodesToFinish() async -> [String] {
         var unfinished = plan.participants
         try? await retrying(within: .seconds(30)) { () throws(NodeError) in
             for node in unfinished
@@ -112,7 +122,7 @@ struct RotationProcedure: Sendable {
     }
 
     private func explain(_ error: NodeError, withdrawing: Bool) async -> NodeError {
-        if withdrawing, (try? await updateRecord { ($0.inProgress, $0.participants) = (nil, []) }) != nil {
+        if withdrawing, (try? await withdraw()) != nil {
             return NodeError("\(error)\nNo password or certificate was changed.")
         }
         let advice =

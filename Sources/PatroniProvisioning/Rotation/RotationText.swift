@@ -10,7 +10,7 @@ extension RotationProcedure {
             return """
                 The unfinished rotation will be cancelled on \(listed). If a node has already changed its credentials, all \
                 nodes perform the same steps again to return to the previous credentials.
-                WARNING: The previous credentials become valid again, also for anyone who has a copy of them.
+                WARNING: In that case, the previous credentials become valid again, even for anyone who has a copy of them.
                 """
         }
         var lines = ["Rotation plan for \(listed) in cluster \"\(node.scope)\":"]
@@ -79,7 +79,8 @@ extension RotationProcedure {
                 """)
             if secrets.isReversal { continue }
             lines.append(
-                "WARNING: Until then, \(name) accepts the old credentials. Keep former nodes and clients away from it.")
+                "WARNING: Until then, its agent keeps PostgreSQL stopped, but its REST API and etcd accept the old credentials."
+            )
         }
         return lines.joined(separator: "\n")
     }

@@ -91,6 +91,8 @@ struct ManagedAddress {
                 (announcements, lastConflict) = (nil, nil)
                 if let otherUser {
                     try await remove(because: "another host (MAC address \(otherUser)) has announced it")
+                } else if linkError != nil {
+                    try await remove(because: "the next primary's announcement cannot arrive without a carrier")
                 } else {
                     try await assign(until: expiry)
                 }

@@ -174,6 +174,12 @@ enum RegressionSeeds {
         SimulationID(seed: 80, mode: .commits),
         // A partitioned primary was not suspended while it waited for the candidate of a switchover.
         SimulationID(seed: 930, mode: .commits),
+        // The leader failed after a restore of the DCS, and its successor did not correct the plans.
+        SimulationID(seed: 1513, mode: .operations), SimulationID(seed: 2111, mode: .operations),
+        // The agents exited because the restored DCS predated an upgrade whose plan a second upgrade had overwritten.
+        SimulationID(seed: 1106, mode: .operations),
+        // In maintenance mode, a failover candidate with pre-upgrade data won the leader lock and rewrote `/sync`.
+        SimulationID(seed: 3181, mode: .operations),
     ]
 
     /// Seeds that still violate an invariant because their bug is not fixed. The simulator prints these violations but

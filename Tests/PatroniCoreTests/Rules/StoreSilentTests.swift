@@ -77,6 +77,13 @@ import Testing
             "a stopped primary stays stopped: nobody knows who leads", .crashedPrimary.storeSilent.lease(15),
             memory: { $0.wasPrimary() }, fires: "store-silent/wait", then: .settles(.dcsUnreachable(.noAnswer))),
         Row(
+            "a member that has missed a rotation stays stopped",
+            .stoppedStandby.with { $0.dcs = .unreachable(DCSError(.excluded, "missed")) },
+            fires: "store-silent/excluded", then: .settles(.dcsUnreachable(DCSError(.excluded, "missed")))),
+        Row(
+            "and is stopped if it was running", .standby.with { $0.dcs = .unreachable(DCSError(.excluded, "missed")) },
+            fires: "store-silent/excluded", then: .begins(.demote(.withoutDCS))),
+        Row(
             "an agent that begins while the store is away lets readers in", .stoppedStandby.storeSilent,
             fires: "store-silent/demoted", then: .begins(.start(.standby(.nobody)))),
         Row(

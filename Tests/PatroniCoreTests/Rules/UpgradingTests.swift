@@ -50,6 +50,10 @@ extension Observation {
             "while nobody leads it keeps its data, and doesn't race", .standby.unlocked.upgraded,
             fires: "upgrading/wait", then: .settles(.dataPredatesMajorUpgrade)),
         Row(
+            "nor as the candidate of a failover in maintenance mode",
+            .standby.unlocked.paused.upgraded.cluster { $0.failover = FailoverRequest(leader: nil, candidate: "beta") },
+            fires: "upgrading/wait", then: .settles(.dataPredatesMajorUpgrade)),
+        Row(
             "a stopped leader with the old database lets the key go", .crashedPrimary.upgraded,
             fires: "upgrading/let-the-key-go", doing: [.releaseLeaderLock], then: .settles(.dataPredatesMajorUpgrade)),
         Row(
