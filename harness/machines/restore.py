@@ -214,6 +214,35 @@ def pitr_interruptions(site: Site) -> None:
             nodes[0].run(f'{RESTORE} --delete-previous')
 
 
+def pitr_rewind(site: Site) -> None:
+    """A former primary is not rewound while its previous data has tablespace files."""
+    nodes = start(site)
+    for node in nodes:
+        node.run('install -d -o postgres -g postgres -m 700 /srv/space')
+    leader = healthy(nodes)
+    sql(leader, "CREATE TABLESPACE t LOCATION '/srv/space'")
+    sql(leader, 'CREATE TABLE marks TABLESPACE t AS SELECT 1')
+    leader.run('patronictl backup --type full')
+    leader.run(f'{RESTORE} --to latest')
+    replicas = [node for node in nodes if node is not healthy(nodes)]
+    shows(leader, 'patronictl list', 'Sync Standby')
+    checksums = 'sync; find /srv/space/*-timeline-* -type f | sort | xargs md5sum'
+    kept = leader.run(checksums)
+    for node in replicas:
+        leader.run(f'{RESTORE} --delete-previous --member {node.name}')
+    with replicas[0].firewall('tcp sport 5432 drop'), replicas[1].firewall('tcp sport 5432 drop'):
+        sql(leader, 'SET synchronous_commit TO local; CREATE TABLE diverged ()')
+        leader.die()
+    healthy(replicas)
+    leader.boot()
+    shows(leader, 'journalctl -u patroni', 'postponing pg_rewind')
+    time.sleep(10)
+    expect(leader.run(checksums) == kept, 'the kept files have changed')
+    expect(leader.run('journalctl -u patroni').count('postponing pg_rewind') < 20, 'the agent retries without a pause')
+    leader.run(f'{RESTORE} --delete-previous --member {leader.name}')
+    healthy(nodes)
+
+
 def pitr_layout(site: Site) -> None:
     """Strict synchronous mode, a tablespace, symbolic links, and a password and a setting from after the target."""
     nodes = start(site)
