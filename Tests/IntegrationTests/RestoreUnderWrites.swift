@@ -36,8 +36,7 @@ extension IntegrationTests {
             _ cluster: TestCluster, _ first: TestMember, _ second: TestMember, _ writer: RowWriter
         ) async throws {
             func control(_ arguments: String) async throws {
-                let result = try await Shell.run(
-                    "\(cluster.lab.ours.control) -c \(first.configurationFile) \(arguments)", seconds: 300)
+                let result = try await first.control(arguments, seconds: 300)
                 try #require(result.succeeded, "\(result)")
             }
             func expectMarks(_ expected: String) async throws {

@@ -129,13 +129,14 @@ final class TestMember: Sendable {
     // MARK: the control command
 
     /// `patronictl` with this member's configuration.
-    func control(_ arguments: String, with other: Implementation? = nil, input: String = "") async throws
-        -> CommandResult
+    func control(_ arguments: String, with other: Implementation? = nil, input: String = "", seconds: Int = 90)
+        async throws -> CommandResult
     {
         let variables = environment.map { "\($0.key)=\(Shell.quoted($0.value)) " }.joined()
         return try await Shell.run(
             "\(Shell.quoted(input).isEmpty ? "" : "printf %s \(Shell.quoted(input)) |") "
-                + "\(variables)\((other ?? implementation).control) -c \(configurationFile) \(arguments)", seconds: 90)
+                + "\(variables)\((other ?? implementation).control) -c \(configurationFile) \(arguments)",
+            seconds: seconds)
     }
 }
 

@@ -51,9 +51,7 @@ struct UpgradeScenario: Sendable {
     }
 
     func upgrade(_ option: String = "--force") async throws -> CommandResult {
-        try await Shell.run(
-            "\(cluster.lab.ours.control) -c \(cluster.members[0].configurationFile) "
-                + "upgrade \(version) --bin-dir \(programs) \(option)", seconds: 400)
+        try await cluster.members[0].control("upgrade \(version) --bin-dir \(programs) \(option)", seconds: 400)
     }
 
     /// Runs a script in the member's directory, as the owner of its data.

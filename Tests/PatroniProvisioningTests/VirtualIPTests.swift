@@ -113,12 +113,18 @@ import Testing
         for (found, text) in [
             (summary(contested, holding), "more than one node (pg1, pg2)"),
             (summary(contested, idle), "02:00:00:00:00:09"),
-            (summary(idle, idle), "The leader pg1 does not hold"), (summary(holding, nil), "not configured on pg2"),
+            (summary(holding, nil), "not configured on pg2"),
             (summary(holding, stopped), "not running on pg2"),
             (summary(holding, VirtualIPReport(unserved.json)), "pg2 does not listen"),
         ] {
             #expect(found.problems.count == 1 && found.problems.allSatisfy { $0.contains(text) })
         }
+        let missing = summary(idle, idle).problems
+        #expect(missing.count == 2 && missing[0].hasPrefix("The leader pg1 does not hold"))
+        #expect(missing.last?.hasPrefix("The leader switches over after 10 s") == true)
+        #expect(summary(idle, stopped).problems.last?.contains("no other member can serve") == true)
+        cluster.sync = SyncState(leader: "pg1", standbys: ["pg3"])
+        #expect(summary(idle, idle).problems.last?.contains("no synchronous standby can serve") == true)
     }
 
     @Test(.fewAtATime, .enabled(if: SystemInfo.isSuperuser))
