@@ -84,4 +84,15 @@ import Testing
         let corrected = seen.reconciled(with: backup).applied(to: backup)
         #expect(corrected.systemIdentifier == .ours && corrected.upgrade?.step == .cancelled)
     }
+
+    @Test func `a committed upgrade stays in effect if only its new identifier has reached the restored DCS`() {
+        let committed = Self.upgrade.activatingDatabase(.ours, insteadOf: .foreign)
+        let seen = OperationPlans(cluster([ClusterKey.upgrade: committed.storedText]))
+        for backup in [cluster([:]), cluster([ClusterKey.upgrade: Self.upgrade.storedText])] {
+            #expect(seen.reconciled(with: backup).upgrade == committed)
+        }
+        let next = MajorUpgrade(UpgradeRequest(version: 18), in: cluster([ClusterKey.upgrade: committed.storedText]))
+        let later = cluster([ClusterKey.upgrade: next.storedText])
+        #expect(seen.reconciled(with: later).upgrade == next.advanced(to: .cancelled))
+    }
 }

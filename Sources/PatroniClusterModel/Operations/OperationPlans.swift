@@ -73,7 +73,10 @@ extension MajorUpgrade {
         if let identifier = cluster.systemIdentifier, allIdentifiers.dropLast().contains(identifier) { return true }
         guard isCommitted else { return false }
         guard let stored = cluster.upgrade, stored.newSystemIdentifier == newSystemIdentifier else {
-            return cluster.systemIdentifier == nil
+            // A write of `initialize` that was sent before the DCS was restored can arrive after it. A later plan
+            // has this commit in its lineage.
+            let isKnown = newSystemIdentifier.map { cluster.upgrade?.allIdentifiers.contains($0) == true } ?? false
+            return cluster.systemIdentifier == nil || cluster.systemIdentifier == newSystemIdentifier && !isKnown
         }
         return stored.step != .done && step != .activateNewDatabase
     }

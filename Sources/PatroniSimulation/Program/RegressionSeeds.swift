@@ -180,6 +180,8 @@ enum RegressionSeeds {
         SimulationID(seed: 1106, mode: .operations),
         // In maintenance mode, a failover candidate with pre-upgrade data won the leader lock and rewrote `/sync`.
         SimulationID(seed: 3181, mode: .operations),
+        // The new system identifier reached a restored DCS that lacked the upgrade's plan, so the replicas exited.
+        SimulationID(seed: 19507, mode: .operations),
     ]
 
     /// Seeds that still violate an invariant because their bug is not fixed. The simulator prints these violations but
