@@ -54,7 +54,7 @@ struct LeaveProcedure {
         if !withoutContactingCluster, hasAgent, node.stage == .fullMember {
             let claim = try await host.claim(.membership, for: "patroni leave", progress: "\(node.name) is leaving")
             try await claim.endAfter { [self] () throws(NodeError) in
-                try await withdraw(withoutContactingCluster: false)
+                try await withdraw(withoutContactingCluster: false, under: claim)
             }
         } else {
             try await withdraw(withoutContactingCluster: withoutContactingCluster)
@@ -93,13 +93,15 @@ struct LeaveProcedure {
     }
 
     /// Stops the services that take part in the cluster, and removes this node from etcd.
-    private func withdraw(withoutContactingCluster: Bool) async throws(NodeError) {
+    private func withdraw(withoutContactingCluster: Bool, under claim: OperationClaim? = nil) async throws(NodeError) {
         if !withoutContactingCluster { try await switchOverIfLeader() }
+        try await claim?.require()
         try await host.services.disableAndStop(Services.maintenance)
         try await host.services.disableAndStop(Services.joinService)
         try await host.services.disableAndStop(Services.agent)
         try await removeVirtualIP()
         if !withoutContactingCluster, node.stage != .leaving, mightBeListedByOtherEtcdMembers {
+            try await claim?.require()
             let rest = try await EtcdAdmin(host, node).removeMember(at: node.address)
             if let advice = EtcdClusterStatus.voterCountWarning(voters: rest.voters.count) { host.printLine(advice) }
         }

@@ -46,13 +46,15 @@ struct RemoveProcedure: Sendable {
         // A witness has no configuration for a DCS client.
         guard FileReading.exists(layout.configurationFile) else { return try await remove(members) }
         let progress = "removing \(members.map(\.displayName).joinedAsList("and"))"
-        try await host.claim(.membership, for: "patroni remove", progress: progress).endAfter { () throws(NodeError) in
-            try await remove(members)
-        }
+        let claim = try await host.claim(.membership, for: "patroni remove", progress: progress)
+        try await claim.endAfter { () throws(NodeError) in try await remove(members, under: claim) }
     }
 
-    private func remove(_ members: [EtcdClusterStatus.Member]) async throws(NodeError) {
+    private func remove(_ members: [EtcdClusterStatus.Member], under claim: OperationClaim? = nil)
+        async throws(NodeError)
+    {
         for member in members {
+            try await claim?.require()
             let rest = try await admin.removeMember(at: member.address)
             host.printLine(
                 """

@@ -64,7 +64,7 @@ struct SetupProcedure {
             // The claim does not cover the base backup, which can take hours and must not delay a restore.
             let claim = try await host.claim(
                 .membership, for: "patroni join", progress: "\(node.name) is joining", settings: plan.settings)
-            try await claim.endAfter { () throws(NodeError) in try await performSteps(before: nil) }
+            try await claim.endAfter { () throws(NodeError) in try await performSteps(before: nil, under: claim) }
         } else {
             try await performSteps(before: nil)
         }
@@ -85,9 +85,12 @@ struct SetupProcedure {
         return node
     }
 
-    private mutating func performSteps(before end: SetupPlan.Step?) async throws(NodeError) {
+    private mutating func performSteps(before end: SetupPlan.Step?, under claim: OperationClaim? = nil)
+        async throws(NodeError)
+    {
         let steps = SetupPlan.Step.allCases
         while var plan = node.unfinishedSetupPlan, steps.prefix(while: { $0 != end }).contains(plan.nextStep) {
+            try await claim?.require()
             try await performNextStep(plan)
             guard let next = steps.drop(while: { $0 != plan.nextStep }).dropFirst().first else { break }
             plan.nextStep = next
