@@ -16,16 +16,19 @@ def upgrade(context: Context) -> None:
         raise Skipped('the newest PostgreSQL is not installed')
     version = newest.parent.name
 
-    def is_upgraded() -> bool:
+    def primary_version() -> str | None:
         primary = context.cluster.primary
         rows = primary.query('SHOW server_version') if primary else None
-        return not rows or rows[0][0].startswith(f'{version}.')
+        return str(rows[0][0]) if rows else None
 
     # The rehearsal is refused while a member is down, so an operator repeats it.
     for _ in range(3):
         result = context.control('upgrade', version, SCOPE, '--bin-dir', newest, '--force')
         if result.status == 0:
-            context.require_effect('the primary runs the old version', is_upgraded)
+            # Another step can have stopped the primary, so the check waits until there is one.
+            running = poll(primary_version, 180, 0.5)
+            if not (running or '').startswith(f'{version}.'):
+                context.system.report('no-effect', f'upgrade reported success, but the version of the primary is {running}')
         if 'Not ready' not in result.output or 'already running' in result.output:
             return
         time.sleep(10)
