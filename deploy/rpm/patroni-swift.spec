@@ -76,7 +76,9 @@ if systemctl is-active --quiet patroni; then
     systemctl start --no-block patroni || echo 'WARNING: could not start the new agent. HINT: Run "systemctl start patroni".' >&2
 fi
 systemctl try-restart patroni-care patroni-door || :
-if systemctl is-active --quiet patroni-vip && ! patroni vip --check-start; then
+# The check repeats the running command, because a drop-in file can have changed its configuration path.
+vip=$(systemctl show --property=MainPID patroni-vip | cut -d = -f 2)
+if [ "${vip:-0}" != 0 ] && ! xargs -0 -a "/proc/$vip/cmdline" sh -c '"$@" --check-start' sh; then
     echo 'WARNING: patroni-vip was not restarted, because it could not start again. HINT: Fix the error above, and run "systemctl restart patroni-vip".' >&2
 else
     systemctl try-restart patroni-vip || :

@@ -79,12 +79,15 @@ struct VirtualIPService {
             let network = VirtualIPNetwork()
             for index in addresses.indices { addresses[index].refresh(network) }
             (nextRefresh, savedState) = (time.now + ManagedAddress.announcementInterval, nil)
-            serviceManager?.notify("WATCHDOG=1")
         }
         let tenure = VirtualIPTenure(claim, postmasterExitedAt: postmasterExitedAt, at: time.now)
         for index in addresses.indices { addresses[index].acquireIfRequired(by: tenure) }
         saveState()
-        for index in addresses.indices { await addresses[index].apply(tenure) }
+        for index in addresses.indices {
+            // The timeouts of the tools for one address add up to less than the unit's WatchdogSec.
+            serviceManager?.notify("WATCHDOG=1")
+            await addresses[index].apply(tenure)
+        }
         yieldUnattendedClaim()
         saveState()
         let announcements = addresses.compactMap(\.nextAnnouncement)
