@@ -9,11 +9,25 @@ import PatroniPorts
 import PatroniSupport
 
 struct VirtualIPHandover: Sendable {
-    /// How long both the problem and the candidate must last. It is longer than a restart of patroni-vip, and than the
-    /// time between the returns of the links after a switch has restarted.
-    private static let tolerance = Duration.seconds(10)
-    /// The minimum time between two requests, in case the switchover is cancelled.
-    private static let retryInterval = Duration.seconds(60)
+    /// Decides when a switchover is requested.
+    struct Schedule {
+        /// How long both the problem and the candidate must last. It is longer than a restart of patroni-vip, and than
+        /// the time between the returns of the links after a switch has restarted.
+        private static let tolerance = Duration.seconds(10)
+        /// The minimum time between two requests, in case the switchover is cancelled.
+        private static let retryInterval = Duration.seconds(60)
+
+        private var neededSince: Moment?
+        private var lastRequest: Moment?
+
+        mutating func record(isNeeded: Bool, at now: Moment) { neededSince = isNeeded ? neededSince ?? now : nil }
+        mutating func recordRequest(at now: Moment) { lastRequest = now }
+
+        func isDue(at now: Moment) -> Bool {
+            neededSince.map { now - $0 >= Self.tolerance } == true
+                && lastRequest.map { now - $0 >= Self.retryInterval } != false
+        }
+    }
 
     let status: StatusHolder
     let backend: any APIBackend
@@ -21,19 +35,19 @@ struct VirtualIPHandover: Sendable {
     let log: Logger
 
     func run() async {
-        var due: Moment?
+        var schedule = Schedule()
         while !Task.isCancelled {
             let snapshot = status.current
             if snapshot.cluster?.leaderName == snapshot.name, snapshot.state == .running,
                 let problem = await VirtualIPReport.read(snapshot.virtualIP, time: time)?.outage,
                 let candidate = await findCandidate(snapshot)
             {
-                due = due ?? time.now + Self.tolerance
-                if due.map({ time.now >= $0 }) == true, await requestSwitchover(to: candidate, because: problem) {
-                    due = time.now + Self.retryInterval
+                schedule.record(isNeeded: true, at: time.now)
+                if schedule.isDue(at: time.now), await requestSwitchover(to: candidate, because: problem) {
+                    schedule.recordRequest(at: time.now)
                 }
             } else {
-                due = nil
+                schedule.record(isNeeded: false, at: time.now)
             }
             await time.sleep(until: time.now + .seconds(snapshot.virtualIP == nil ? 10 : 1))
         }
@@ -53,7 +67,7 @@ struct VirtualIPHandover: Sendable {
     private func requestSwitchover(to candidate: MemberName, because problem: String) async -> Bool {
         let me = status.current.name
         guard let cluster = try? await backend.readCluster(), cluster.leaderName == me, cluster.failover == nil,
-            cluster.operation == .idle
+            cluster.operation == .idle, cluster.configuration?.values["pause"].flatMap(Tags.parseBoolean) != true
         else { return false }
         log.warning("switching over to \"\(candidate)\", because \(problem) on this node")
         _ = await backend.writeFailover(FailoverRequest(leader: me, candidate: candidate), ifVersion: nil)

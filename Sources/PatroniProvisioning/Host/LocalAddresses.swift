@@ -11,6 +11,9 @@ struct LocalAddresses: Sendable {
     /// The interface of the default route.
     var defaultRouteInterface: String?
 
+    /// The addresses in the syntax of the SQL type `inet`, which has no zone.
+    var literals: [String] { all.map { String($0.address.prefix { $0 != "%" }) } }
+
     static var current: LocalAddresses {
         let routes = (try? FileReading.text("/proc/net/route")) ?? ""
         let rows = routes.split(separator: "\n").map { $0.split(separator: "\t") }

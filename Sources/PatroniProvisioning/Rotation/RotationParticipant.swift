@@ -253,8 +253,3 @@ struct RotationParticipant: Sendable {
         }
     }
 }
-
-extension LocalAddresses {
-    /// The addresses in the syntax of the SQL type `inet`, which has no zone.
-    var literals: [String] { all.map { String($0.address.prefix { $0 != "%" }) } }
-}

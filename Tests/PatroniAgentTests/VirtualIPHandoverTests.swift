@@ -1,0 +1,29 @@
+// When a leader that cannot serve the virtual IP requests a switchover.
+
+import PatroniSupport
+import Testing
+
+@testable import PatroniAgent
+
+@Suite struct VirtualIPHandoverTests {
+    /// Returns the seconds at which a switchover is requested.
+    private func requests(isNeeded: (Int) -> Bool) -> [Int] {
+        var schedule = VirtualIPHandover.Schedule()
+        return (0..<100).filter { second in
+            let now = Moment(nanoseconds: 0) + .seconds(second)
+            schedule.record(isNeeded: isNeeded(second), at: now)
+            guard schedule.isDue(at: now) else { return false }
+            schedule.recordRequest(at: now)
+            return true
+        }
+    }
+
+    @Test func `a short outage causes no switchover`() {
+        #expect(requests { $0 % 10 != 0 }.isEmpty)
+    }
+
+    @Test func `a cancelled switchover is repeated after a minute, even if the candidate was briefly missing`() {
+        #expect(requests { _ in true } == [10, 70])
+        #expect(requests { $0 != 12 } == [10, 70])
+    }
+}
