@@ -14,7 +14,7 @@ SHORT_ROW = IntegrationTests/(AcrossSites|BackupsAcross|ChangingOver|MissedUpstr
 CLUSTERS = '--filter $(ROW)' '--filter $(SHORT_ROW)' '--filter IntegrationTests --skip $(ROW) --skip $(SHORT_ROW)'
 STATIC = -c release --static-swift-stdlib --scratch-path .build-release -Xlinker -s
 
-.PHONY: help charts image build build-tests release package dist dist-arm64 test-dist test-package test-machines test test-lab test-soak soak unit only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
+.PHONY: help charts image build build-tests release package dist dist-arm64 test-dist test-package test-machines test test-lab test-soak test-restores soak unit only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
 
 help: ## list these verbs
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-22s%s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -84,6 +84,14 @@ test-lab: install-dependencies ## the tests of harness/lab, with real etcd and P
 
 test-soak: install-dependencies build-tests ## fixed seeds of the soak test, as CI runs them (needs root)
 	PYTHONPATH=harness python3 -B -m unittest discover -s Tests/Soak
+
+test-restores: install-dependencies build ## random restores with Debian's oldest, current and newest pgBackRest (ROUNDS=25 each)
+	scripts/test-restores --rounds $${ROUNDS:-25}
+	@set -e; folder=$${FOLDER:-/var/tmp/postgres-versions}; for pair in 13:13 13:18 18:18; do \
+	    scripts/install-postgres $${pair#*:} $$folder/$${pair#*:} > /dev/null; \
+	    PG_BINDIR=$$(scripts/install-postgres $${pair%:*} $$folder/$${pair%:*}) PATH=$$folder/$${pair#*:}/pgbackrest:$$PATH \
+	        scripts/test-restores --rounds $${ROUNDS:-25}; \
+	done
 
 soak: install-dependencies release ## real clusters under random, overlapping faults (root; SOAK='--hours 3', OLD=DIR; docs/dev/soak.md)
 	@scripts/python-patroni /var/tmp/python-patroni

@@ -83,7 +83,9 @@ let package = Package(
                 "PatroniLoop", "PatroniAPI", "PatroniMembers", "PatroniDCS", "PatroniPostgres", "PatroniConfiguration",
                 "PatroniMajorUpgrade", "PatroniWALRecovery", "PatroniBackup", argumentParser, logging,
             ]),
-        module("PatroniBackup", ["PatroniPostgres", "PatroniMembers", "PatroniMajorUpgrade", logging, systemPackage]),
+        module(
+            "PatroniBackup",
+            ["PatroniPostgres", "PatroniMembers", "PatroniMajorUpgrade", "PatroniWALRecovery", logging, systemPackage]),
         module(
             "PatroniAPI", ["PatroniHTTP", "PatroniPorts", "PatroniConfiguration", logging],
             [.embedInCode("Dashboard/dashboard.html")]),

@@ -36,6 +36,16 @@ extension Metrics {
                 "patroni_backup_overdue", "Value is 1 if the latest backup is too old or unusable, 0 otherwise.",
                 backups.isOverdue)
         }
+        if let tests = report.restoreTests {
+            page.gauge(
+                "patroni_restore_test_last_timestamp_seconds",
+                "Epoch timestamp of the latest successful restore test, 0 if there is none.",
+                tests.latest?.secondsSince1970 ?? 0)
+            page.gauge(
+                "patroni_restore_test_overdue",
+                "Value is 1 if a scheduled restore test has not succeeded in time, 0 otherwise.",
+                tests.isOverdue)
+        }
         if let archiving = report.archiving {
             page.gauge(
                 "patroni_archive_failing", "Value is 1 if WAL archiving is failing or disabled, 0 otherwise.",

@@ -59,7 +59,7 @@ extension APIHandler {
 
     func putConfiguration(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         let (new, cluster) = (try body(of: request), try await readCluster())
-        let values = RotationRecord.preserved(in: new, replacing: cluster.configuration?.values)
+        let values = DynamicSettings.preservingRecords(in: new, replacing: cluster.configuration?.values)
         if let stored = cluster.configuration, values.isEquivalent(to: stored.values) {
             return .json(200, .object(values))
         }

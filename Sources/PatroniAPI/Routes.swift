@@ -86,6 +86,7 @@ struct Route: Sendable {
         // Tests the backups by recovering one into a scratch directory.
         Route("POST", "verify", .authorizedClients, .asynchronous(APIHandler.startVerification)),
         Route("GET", "verify", .authorizedClients, .asynchronous(APIHandler.verificationPage)),
+        Route("DELETE", "verify", .authorizedClients, .asynchronous(APIHandler.deleteRestoredCopy)),
         Route("GET", "backup", .authorizedClients, .asynchronous(APIHandler.backupOperation)),
         Route("POST", "backup", .authorizedClients, .asynchronous(APIHandler.backupOperation)),
         // Starts a failover drill: the leader deliberately stops responding, to test that the other members detect its

@@ -70,7 +70,7 @@ struct UpgradeTimeline: Sendable {
         let mode = (try FileOwnership.of(new)?.mode ?? 0o700) & 0o640
         try AtomicFile.write(
             HistoryFile.path(of: number, in: newWAL),
-            rows.map { "\($0.timeline)\t\($0.switchpoint)\t\($0.reason)\n" }.joined(), mode: mode)
+            TimelineHistory(rows: rows).historyFileText, mode: mode)
         guard facts.isArchiving else { return }
         try AtomicFile.write(
             HistoryArchiveStatus.ready.path(number, in: newWAL.appending("archive_status")), "", mode: mode)

@@ -13,7 +13,7 @@ package enum BackupOperation: String, Sendable {
     case start
     /// Checks whether this member can use the given settings.
     case check
-    /// Creates the stanza of the given settings, unless it exists.
+    /// Creates the stanza of the given settings, unless it exists, and claims it.
     case createStanza = "stanza"
 
     package var method: String { self == .job || self == .list ? "GET" : "POST" }

@@ -3,21 +3,21 @@
 import PatroniSupport
 import PatroniWAL
 
-struct TransactionEndRecord {
-    enum Kind { case committed, aborted, prepared }
+package struct TransactionEndRecord {
+    package enum Kind { case committed, aborted, prepared }
 
-    var kind: Kind
-    var xid: UInt32
+    package var kind: Kind
+    package var xid: UInt32
     /// The IDs of the transaction's subtransactions. A commit record excludes those that were rolled back.
-    var subtransactions: [UInt32] = []
-    var time: WallTime
+    package var subtransactions: [UInt32] = []
+    package var time: WallTime
     /// Whether the record is for COMMIT PREPARED or ROLLBACK PREPARED.
     var wasPrepared = false
     /// The relation files that the commit removes, of dropped or rewritten tables.
     var removedFiles: [RelationFile] = []
 
     /// Returns nil for other kinds of record.
-    init?(_ record: WALRecord, _ format: WALFormat) {
+    package init?(_ record: WALRecord, _ format: WALFormat) {
         guard record.resourceManager == WALRecord.ResourceManagerID.transaction,
             let main = record.parts(format)?.mainData
         else { return nil }

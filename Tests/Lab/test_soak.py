@@ -136,7 +136,7 @@ class ReportTests(unittest.TestCase):
         self.assertEqual(Outcome(1, '', findings=[Finding('lost-commits', 1, '', excuse='asynchronous')]).verdict, PASSED)
 
     def test_a_known_bug_requires_its_circumstances(self):
-        self.assertEqual(issue_of(Finding('consumer-gap', 1, 'the consumer missed 3 commits after a restore')), 53)
+        self.assertEqual(issue_of(Finding('consumer-gap', 1, 'the consumer missed 3 commits without the slot')), 55)
         self.assertEqual(issue_of(Finding('consumer-gap', 1, 'the consumer missed 3 commits although it had the slot')), 0)
 
     def test_reassurance_during_a_write_outage_is_not_a_known_bug(self):

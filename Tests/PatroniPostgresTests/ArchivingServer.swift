@@ -50,8 +50,8 @@ struct ArchivingServer {
         return result
     }
 
-    func backUp() async throws {
-        try await repository.run("backup", ["--archive-check", "--repo1-retention-full=9"], by: soon(120))
+    func backUp(_ options: [String] = []) async throws {
+        try await repository.run("backup", ["--archive-check", "--repo1-retention-full=9"] + options, by: soon(120))
         // A backup's end time has whole seconds.
         await time.sleep(until: time.now + .seconds(1))
     }
@@ -89,7 +89,7 @@ struct ArchivingServer {
     func rows(at target: RestoreTarget, using other: Recovery? = nil) async throws -> [Int] {
         let recovery = other ?? recovery()
         let plan = try await recovery.plan(to: target, primary: connection)
-        _ = try await recovery.run(plan, preloadLibraries: nil) { _ in }
+        _ = try await recovery.run(plan) { _ in }
         return try await recovery.server().query("SELECT n::text FROM t ORDER BY t.n", in: "postgres").compactMap {
             Int($0)
         }

@@ -137,6 +137,24 @@ import Testing
         #expect(!job.fulfills(.full, startedBeforeRequest: false))
     }
 
+    @Test func `a restore to before a switchover abandons the timeline of that switchover`() {
+        let history = TimelineHistory(
+            historyFile: "1\t0/A000100\tswitchover\n2\t0/5000100\trestore\n3\t0/7000100\tfailover\n")
+        let lineage = WALLineage(timeline: Timeline(4), history: history, segmentSize: Self.size)
+        #expect([4, 5, 7, 10].map { lineage.segment($0).timeline.rawValue } == [1, 3, 4, 4])
+        #expect(lineage.history.historyFileText == "1\t0/5000100\trestore\n3\t0/7000100\tfailover\n")
+    }
+
+    @Test func `a restore test is due after its interval, and sooner after a failure`() {
+        var record = RestoreTestRecord(succeededAt: Self.time(day: 0))
+        #expect(RestoreTestRecord().isDue(every: 7, at: Self.time(day: 0)))
+        #expect([6, 7, 8].map { record.isDue(every: 7, at: Self.time(day: $0)) } == [false, true, true])
+        #expect([7, 8].map { record.isOverdue(every: 7, at: Self.time(day: $0)) } == [false, true])
+        #expect(!record.isOverdue(every: 0, at: Self.time(day: 9)))
+        record.failedAt = Self.time(day: 7)
+        #expect([6, 7].map { record.isDue(every: 7, at: Self.time(day: 7, hour: $0)) } == [false, true])
+    }
+
     @Test func `ranges follow the timeline and end at a missing segment`() throws {
         var info = try StanzaInfo([])
         info.databases = [StanzaInfo.Database(id: 1, systemIdentifier: "7", majorVersion: 15)]

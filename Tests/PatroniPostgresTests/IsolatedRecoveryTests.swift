@@ -47,7 +47,7 @@ import Testing
             try await live.shell("rm repo/archive/test/*/*/\(lost)-*")
             await expectError("\(lost) is missing") { try await live.plan(afterGap) }
             await expectError("\(lost) is missing") { try await live.plan(.latest) }
-            #expect(try await live.plan(beforeGap).stopPoint == beforeGap)
+            #expect(try await live.rows(at: beforeGap) == [1, 2, 3, 4, 5, 6])
             let database = try #require(try await live.repository.info().currentDatabase)
             #expect(try await live.repository.archivedWAL(of: database).historyFiles.isEmpty, "nothing was archived")
         }
@@ -64,7 +64,7 @@ import Testing
             let third = try await live.insert(3)
             let recovery = live.recovery()
             let result = try await recovery.run(
-                try await live.plan(second), preloadLibraries: nil, minimumTimeline: Timeline(4)
+                try await live.plan(second), minimumTimeline: Timeline(4)
             ) { _ in
                 // The test can run as root, unlike the agent, which writes this placeholder.
                 let placeholder = recovery.directory.appending("pg_wal/00000003.history")
@@ -86,6 +86,45 @@ import Testing
             #expect(try await live.rows(at: whileStaged) == [1, 2, 3, 4])
             #expect(try await live.plan(first).timeline == Timeline(2))
             #expect(try await live.plan(third).timeline == Timeline(2))
+        }
+    }
+
+    @Test func `a target before DROP DATABASE has the database, and a target during it is refused`() async throws {
+        try await withServer { server in
+            let live = try await ArchivingServer(server)
+            try await live.sql("CREATE DATABASE sales")
+            try await live.backUp()
+            let beforeDrop = RestoreTarget.time(ScheduledTime(time.wallTime))
+            try await live.sql("DROP DATABASE sales")
+            #expect(try await live.recovery().run(try await live.plan(beforeDrop)) { _ in }.databases.contains("sales"))
+
+            // A restore point cannot be created during the statement, so this sets the mark that the statement sets.
+            try await live.sql("CREATE DATABASE hr", "UPDATE pg_database SET datconnlimit = -2 WHERE datname = 'hr'")
+            let duringDrop = try await live.insert(1)
+            let alreadyInvalid = try await live.recovery().run(try await live.plan(duringDrop)) { _ in }
+            #expect(alreadyInvalid.summary.contains("\"hr\" is unusable"))
+            try await live.sql("DROP DATABASE hr")
+            await expectError("\"hr\" is unusable") { try await live.rows(at: duringDrop) }
+        }
+    }
+
+    @Test func `a subtransaction selects its commit, and a damaged backup is replaced by an older one`() async throws {
+        try await withServer { server in
+            let live = try await ArchivingServer(server)
+            try await live.backUp()
+            try await live.insert(1)
+            try await live.backUp(["--type=full"])
+            try await live.sql("BEGIN", "SAVEPOINT s", "INSERT INTO t VALUES (2)", "COMMIT", "INSERT INTO t VALUES (3)")
+            let xid = try #require(try await live.sql("SELECT xmin FROM t WHERE n = 2").flatMap { UInt32($0) })
+            let labels = try await live.repository.info().backups.map(\.label)
+            try await live.shell("find repo/backup/test/\(labels[1]) -type f ! -name 'backup.manifest*' -delete")
+            #expect(try await live.rows(at: .transaction(xid, isIncluded: true)) == [1, 2])
+            #expect(try await live.rows(at: .transaction(xid, isIncluded: false)) == [1])
+            let only = try await live.recovery().plan(to: .latest, backup: labels[1], primary: live.connection)
+            await expectError("restore failed") { try await live.recovery().run(only) { _ in } }
+            await expectError("could not find a commit") {
+                try await live.plan(.transaction(xid + 1000, isIncluded: true))
+            }
         }
     }
 
@@ -136,7 +175,7 @@ import Testing
                 try await recovery.workspace.shell(#"mkdir -p "$1""#, [content.string])
                 _ = try? await live.plan(.latest)
                 await expectError("was not created by Patroni") {
-                    try await recovery.run(plan, preloadLibraries: nil) { _ in }
+                    try await recovery.run(plan) { _ in }
                 }
                 try await recovery.remove()
                 #expect(FileReading.exists(content))
@@ -155,7 +194,7 @@ import Testing
             await expectError("--member") { try await recovery.plan(to: .latest, primary: rejected) }
 
             let (archive, away) = (server.directory + "/repo/archive", server.directory + "/away")
-            _ = try await recovery.run(try await live.plan(.latest), preloadLibraries: nil) { line in
+            _ = try await recovery.run(try await live.plan(.latest)) { line in
                 if line == "replaying the WAL" { _ = rename(archive, away) }
                 if line.contains("retrying") { _ = rename(away, archive) }
             }
@@ -176,6 +215,8 @@ import Testing
                 "INSERT INTO t VALUES (2)")
             #expect(try await live.rows(at: .latest) == [2])
             #expect(try await live.recovery().server().query("SELECT gid FROM pg_prepared_xacts") == ["p"])
+            let source = try await live.recovery().run(try await live.plan(.latest)) { _ in }.sourceParameters
+            #expect(source["max_connections"] == "40" && source["track_commit_timestamp"] == "off")
         }
     }
 }

@@ -10,6 +10,7 @@ import SystemPackage
 import Testing
 
 @testable import PatroniBackup
+@testable import PatroniPostgres
 
 @Suite struct StagedDataTests {
     /// Creates live and staged data, each with a tablespace. The live data has a WAL directory of its own.
@@ -50,6 +51,51 @@ import Testing
             try ["base/1", "pg_tblspc/9/PG_15_1/2", "pg_wal/000000010000000000000002"].map {
                 try FileReading.text(directory.appending($0))
             })
+    }
+
+    @Test(arguments: [false, true]) func `pg_rewind cannot reach the kept files of a tablespace`(isInterrupted: Bool)
+        throws
+    {
+        try withDirectories { root in
+            let (data, link) = (root.appending("data"), root.appending("data/pg_tblspc/9"))
+            let tablespaces = RewindTablespaces(dataDirectory: data)
+            #expect(tablespaces.hasOtherFiles())
+            try tablespaces.isolate()
+            #expect(try FileReading.entryNames(in: link) == ["PG_15_1"])
+            try FileTree.create(link.appending("data-timeline-7"))
+            if isInterrupted {
+                unlink(link.string)
+                try #require(symlink(root.appending("space").string, link.string) == 0)
+            }
+            try tablespaces.restore()
+            #expect(try contents(of: data) == ["live"] && FileReading.linkTarget(link) == root.appending("space"))
+            #expect(try FileReading.entryNames(in: link).sorted() == ["PG_15_1", "data.restore-data"])
+        }
+    }
+
+    @Test func `a change to the previous data is detected`() throws {
+        try withDirectories { root in
+            var staged = try stage("data.restore-data", in: root)
+            let previous = PreviousData(
+                path: try staged.swap(with: root.appending("data"), keepingAs: "data-timeline-1"))
+            #expect(previous.fileChangedSinceItWasKept == nil)
+            let file = root.appending("space/data-timeline-1/PG_15_1/2")
+            let later = timespec(tv_sec: Int(time.wallTime.secondsSince1970) + 60, tv_nsec: 0)
+            try #require(utimensat(AT_FDCWD, file.string, [later, later], 0) == 0)
+            #expect(previous.fileChangedSinceItWasKept == file)
+        }
+    }
+
+    @Test func `a logical slot stays suspended until it has existed or is no longer configured`() throws {
+        try withDirectories { root in
+            let slots = SuspendedSlots(dataDirectory: root)
+            #expect(try slots.update(configured: ["a"], existing: []).isEmpty)
+            try slots.suspendAll()
+            #expect(try slots.update(configured: ["a", "b", "c"], existing: ["c"]) == ["a", "b"])
+            #expect(try slots.update(configured: ["a", "c", "new"], existing: []) == ["a"])
+            #expect(try slots.update(configured: ["a", "b"], existing: ["a"]).isEmpty)
+            #expect(try slots.update(configured: ["a", "b"], existing: []).isEmpty)
+        }
     }
 
     /// Each obstacle makes one step of the swap fail, which leaves the same state as a crash before that step.

@@ -58,7 +58,7 @@ struct RotationReversalTests {
     @Test func `a replaced dynamic configuration keeps the record`() {
         let stored: JSONObject = ["ttl": 30, RotationRecord.key: ["retired": ["a", "b"]]]
         for replacement: JSONObject in [["ttl": 20], ["ttl": 20, RotationRecord.key: ["retired": ["a"]]]] {
-            let values = RotationRecord.preserved(in: replacement, replacing: stored)
+            let values = DynamicSettings.preservingRecords(in: replacement, replacing: stored)
             #expect(values["ttl"] == 20 && RotationRecord(dynamicConfiguration: values).retired == ["a", "b"])
         }
     }

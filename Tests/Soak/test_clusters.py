@@ -12,6 +12,7 @@ from soak.outcome import Outcome
 SEEDS, EPISODES = '1007,1021,1023', 4
 # An asynchronous cluster.
 UNFENCED_SEED = 1015
+RESTORES = ['--seed', '1', '--rounds', '3']
 
 
 class ClusterTests(unittest.TestCase):
@@ -25,8 +26,14 @@ class ClusterTests(unittest.TestCase):
     def test_fixed_seeds_pass_and_an_unfenced_primary_fails(self):
         _, seeds = self.start('--seeds', SEEDS, '--episodes', EPISODES)
         results, unfenced = self.start('--seeds', UNFENCED_SEED, '--episodes', 1, '--only', 'unfence')
+        # It runs at the same time, because all three mostly wait.
+        restores = self.enterContext(
+            subprocess.Popen([ROOT / 'scripts/test-restores', *RESTORES], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        )
         report, self_check = seeds.communicate()[0], unfenced.communicate()[0]
         print(report)
+        restore_log = restores.communicate()[0]
+        self.assertEqual(restores.returncode, 0, restore_log)
         self.assertEqual(seeds.returncode, 0)
         self.assertEqual(unfenced.returncode, 1, self_check)
         self.assertIn(

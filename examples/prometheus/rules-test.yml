@@ -235,6 +235,8 @@ tests:
   - {series: 'patroni_backup_problems{scope="shop",name="pg2"}', values: 0x70}
   - {series: 'patroni_archive_failing{scope="billing",name="pg1"}', values: 0x70}
   - {series: 'patroni_backup_overdue{scope="billing",name="pg1"}', values: 0x70}
+  - {series: 'patroni_restore_test_overdue{scope="shop",name="pg1"}', values: 1x70}
+  - {series: 'patroni_restore_test_overdue{scope="billing",name="pg1"}', values: 0x70}
   alert_rule_test:
   - eval_time: 15m
     alertname: PatroniArchivingFails
@@ -251,6 +253,11 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, scope: shop}
       exp_annotations: {summary: 'shop has no recent usable backup'}
+  - eval_time: 65m
+    alertname: PatroniRestoreTestOverdue
+    exp_alerts:
+    - exp_labels: {severity: warning, scope: shop}
+      exp_annotations: {summary: 'shop has no recent successful restore test'}
 - name: the virtual IP is lost in shop and served in billing
   interval: 1m
   input_series:

@@ -82,6 +82,11 @@ groups:
     for: 1h
     labels: {severity: critical}
     annotations: {summary: '{{ $labels.scope }} has no recent usable backup'}
+  - alert: PatroniRestoreTestOverdue
+    expr: max by (scope) (patroni_restore_test_overdue) == 1
+    for: 1h
+    labels: {severity: warning}
+    annotations: {summary: '{{ $labels.scope }} has no recent successful restore test'}
   - alert: PatroniBackupProblem
     expr: max by (scope, name) (patroni_backup_problems) > 0
     for: 30m

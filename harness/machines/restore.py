@@ -215,7 +215,7 @@ def pitr_interruptions(site: Site) -> None:
 
 
 def pitr_rewind(site: Site) -> None:
-    """A former primary is not rewound while its previous data has tablespace files."""
+    """The rewind of a former primary leaves the tablespace files of its previous data unchanged."""
     nodes = start(site)
     for node in nodes:
         node.run('install -d -o postgres -g postgres -m 700 /srv/space')
@@ -228,19 +228,15 @@ def pitr_rewind(site: Site) -> None:
     shows(leader, 'patronictl list', 'Sync Standby')
     checksums = 'sync; find /srv/space/*-timeline-* -type f | sort | xargs md5sum'
     kept = leader.run(checksums)
-    for node in replicas:
-        leader.run(f'{RESTORE} --delete-previous --member {node.name}')
     with replicas[0].firewall('tcp sport 5432 drop'), replicas[1].firewall('tcp sport 5432 drop'):
         sql(leader, 'SET synchronous_commit TO local; CREATE TABLE diverged ()')
         leader.die()
     healthy(replicas)
     leader.boot()
-    shows(leader, 'journalctl -u patroni', 'postponing pg_rewind')
-    time.sleep(10)
-    expect(leader.run(checksums) == kept, 'the kept files have changed')
-    expect(leader.run('journalctl -u patroni').count('postponing pg_rewind') < 20, 'the agent retries without a pause')
-    leader.run(f'{RESTORE} --delete-previous --member {leader.name}')
     healthy(nodes)
+    shows(leader, 'journalctl -u patroni', 'pg_rewind exit code=0')
+    expect(leader.run(checksums) == kept, 'the kept files have changed')
+    leader.run('! test -e /srv/space/patroni-rewind && test $(readlink /var/lib/postgresql/shop/pg_tblspc/*) = /srv/space')
 
 
 def pitr_layout(site: Site) -> None:

@@ -32,6 +32,10 @@ class Consumer(threading.Thread):
         """Whether PostgreSQL has reported that the slot can never deliver its changes."""
         return bool(re.search('has already been removed|can no longer|cannot read from logical', self.error))
 
+    @property
+    def lacks_slot(self) -> bool:
+        return 'does not exist' in self.error
+
     def run(self) -> None:
         while not self._stopping.wait(2):
             if node := self._cluster.primary:

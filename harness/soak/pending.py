@@ -19,7 +19,6 @@ class Pending(NamedTuple):
 
 
 PENDING = [
-    Pending(53, 'A restore re-creates permanent logical slots silently', '^consumer-gap: .* after a restore'),
     Pending(54, 'A long query on the candidate blocks its promotion', '^needless-outage: .*long-query.*switchover'),
     Pending(55, 'A missing or invalidated permanent logical slot is replaced silently', '^consumer-gap: .* without the slot'),
     Pending(

@@ -74,11 +74,6 @@ class Recovery:
         if (self._cluster.read_key('config') or {}).get('pause'):
             self._cluster.control(['resume', SCOPE])
             return Problem('the cluster is in maintenance mode')
-        if self._cluster.setup.has_tablespace and self._cluster.read_key('restore'):
-            # A member is not rewound while its previous data has tablespace files.
-            for node in self._cluster.replicas:
-                if not node.is_streaming:
-                    self._cluster.control(['restore', SCOPE, '--delete-previous', '--member', node.name, '--force'])
         for kind in ('restore', 'upgrade'):
             if (self._cluster.read_key(kind) or {}).get('step', 'done') not in ('done', 'failed', 'cancelled'):
                 return Problem(f'the {kind} is in progress')

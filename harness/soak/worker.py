@@ -5,6 +5,7 @@ import time
 import traceback
 from pathlib import Path
 
+from .final_restore import check_restore
 from .history import ROWS
 from .outcome import EpisodeFigures, Outcome
 from .plan import Plan
@@ -21,6 +22,8 @@ def work(directory: Path, programs: Programs) -> None:
         with running(setup, programs, plan.seed, directory) as run:
             try:
                 outcome.has_stopped_early = not (run.start() and all(run.play(episode) for episode in plan.episodes))
+                if not outcome.has_stopped_early and setup.has_backups:
+                    check_restore(run.system)
             finally:
                 record(run, outcome, directory)
     except KeyboardInterrupt:

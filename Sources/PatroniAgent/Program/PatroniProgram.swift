@@ -99,8 +99,9 @@ struct PatroniProgram: Sendable {
         let handover = VirtualIPHandover(
             status: ports.status, backend: AgentBackend(agent: agent), time: time, log: log)
         let handingOver = Task { await handover.run() }
+        let testing = Task { await RestoreTestScheduler(verifier, for: agent).run() }
         let end = await agent.run()
-        handingOver.cancel()
+        for task in [handingOver, testing] { task.cancel() }
         await guards.prepareForAgentExit()
         await server.stop(by: time.now + .seconds(1))
         backingUp.cancel()

@@ -8,6 +8,7 @@ import PatroniLoop
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 
 extension RestoreVerifier: RestoreVerifying {
     init(for agent: Agent) {
@@ -16,9 +17,21 @@ extension RestoreVerifier: RestoreVerifying {
         }
     }
 
-    package func startVerification(to target: RestoreTarget, timeline: Timeline?) -> JSON? {
-        start(to: target, timeline: timeline).flatMap { try? JSON(encoding: $0) }
+    package func startVerification(_ request: RestoreRequest?, keepsCopy: Bool) -> JSON? {
+        start(request, keepsCopy: keepsCopy).flatMap { try? JSON(encoding: $0) }
+    }
+
+    package func deleteRestoredCopy() async throws(JobFailure) -> String? {
+        do throws(BackupError) { return try await deleteCopy()?.string } catch { throw JobFailure(error.description) }
     }
 
     package func verificationStatus() -> JSON? { poll().flatMap { try? JSON(encoding: $0) } }
+}
+
+extension RestoreTestScheduler {
+    init(_ verifier: RestoreVerifier, for agent: Agent) {
+        self.init(verifier, status: agent.ports.status, logger: Logger(label: "patroni.backup")) {
+            await agent.localConfiguration
+        }
+    }
 }

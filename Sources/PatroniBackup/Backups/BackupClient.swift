@@ -14,13 +14,13 @@ package struct BackupClient: Sendable {
 
     package init(_ client: MemberClient, of member: Member) { (self.client, self.member) = (client, member) }
 
-    /// Throws unless the member can use the `backup` section.
-    package func check(_ section: JSONObject) async throws(BackupError) -> MemberBackupCheck {
-        try Self.decode(try await send(.check, ["backup": .object(section)]))
+    /// Throws unless the member can use the settings.
+    package func check(_ proposal: StanzaProposal) async throws(BackupError) -> MemberBackupCheck {
+        try Self.decode(try await send(.check, proposal.json))
     }
 
-    package func createStanza(_ section: JSONObject) async throws(BackupError) {
-        _ = try await send(.createStanza, ["backup": .object(section)])
+    package func createStanza(_ proposal: StanzaProposal) async throws(BackupError) {
+        _ = try await send(.createStanza, proposal.json)
     }
 
     package func list() async throws(BackupError) -> JSON { try await send(.list, within: PgBackRest.listingTimeout) }

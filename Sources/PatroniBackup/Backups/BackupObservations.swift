@@ -1,15 +1,19 @@
 // What an agent has observed about backups and archiving, and the report that follows from it.
 
 import PatroniClusterModel
+import PatroniConfiguration
 import PatroniDiagnostics
 import PatroniSupport
+import SystemPackage
 
 struct BackupObservations: Sendable {
     /// Why the repository could not be used at the last attempt.
     var repositoryError: BackupError?
+    var copyDirectory: FilePath?
     /// The following values are set only on the primary.
     var primary: PrimaryState?
     var schedule: BackupSchedule?
+    var restoreTest: RestoreTestRecord?
     /// Why the archive could not be checked for gaps, or repaired, at the last attempt.
     var repairError: BackupError?
     /// Why the last backup failed, if no backup has succeeded since.
@@ -18,6 +22,7 @@ struct BackupObservations: Sendable {
     func report(of member: MemberName, job: BackupJob?, at now: WallTime) -> BackupReport {
         var report = BackupReport()
         report.archiving = primary?.archiving
+        report.copyDirectory = copyDirectory?.string
         report.isBackupRunning = job?.state == .running
         if let obstacle = primary?.archivingObstacle {
             report.problems.append("WAL is not being archived on \(member): \(obstacle.sentences)")
@@ -47,6 +52,7 @@ struct BackupObservations: Sendable {
                 --set=\(latest.label)" to list the corrupt files.
                 """)
         }
+        addRestoreTest(every: schedule.settings.verifyEveryDays, to: &report, at: now)
         let age = latest.map { (now - $0.stopTime).roundedDescription }
         report.summary = age.map { "The latest backup is \($0) old." }
         if let job, job.state == .running {
@@ -64,6 +70,19 @@ struct BackupObservations: Sendable {
             if job?.state != .running { report.summary = nil }
         }
         return report
+    }
+
+    private func addRestoreTest(every days: Int, to report: inout BackupReport, at now: WallTime) {
+        guard let restoreTest else { return }
+        let isOverdue = restoreTest.isOverdue(every: days, at: now)
+        report.restoreTests = BackupReport.Backups(latest: restoreTest.succeededAt, isOverdue: isOverdue)
+        if days > 0, let error = restoreTest.error {
+            report.problems.append("The last restore test failed \(error.withFullStop)")
+        } else if isOverdue, let last = restoreTest.succeededAt {
+            report.problems.append(
+                "The last successful restore test is \((now - last).roundedDescription) old. Run \"patronictl restore --verify\"."
+            )
+        }
     }
 }
 

@@ -8,6 +8,7 @@ import PatroniDiagnostics
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 
 package actor BackupService {
     /// The circumstances under which the observations are valid.
@@ -52,6 +53,7 @@ package actor BackupService {
             let member = await readConfiguration()
             update(member)
             await checkArchiver(member)
+            await checkForCopy(member)
             await time.sleep(until: time.now + Self.pollInterval)
         }
         worker?.cancel()
@@ -115,15 +117,24 @@ package actor BackupService {
         observed.primary = primary
     }
 
+    private func checkForCopy(_ member: AgentConfiguration) async {
+        guard assignment != nil else { return }
+        let found = await offPool(by: time.now + Self.pollInterval) {
+            RestoredCopy.find(nextTo: member.postgres.dataDirectory)
+        }
+        if let found { observed.copyDirectory = found }
+    }
+
     private func work(_ settings: BackupSettings, _ member: AgentConfiguration) async {
         do throws(BackupError) {
             let stanza = try MemberStanza(settings, of: member)
-            try await stanza.writeConfigurationFile()
+            let ownership = StanzaOwnership(stanza: stanza, id: member.backup.ownerID)
+            try await ownership.writeConfigurationFile()
             if isPrimary {
-                try await backUpIfNeeded(stanza)
-            } else if assignment?.role == .replica {
+                try await backUpIfNeeded(stanza, ownership)
+            } else if assignment?.role != .suspended {
                 // A replica that cannot reach the repository would be unable to archive after a failover.
-                _ = try stanza.currentDatabase(in: try await stanza.pgBackRest.info())
+                try await ownership.verify(try stanza.currentDatabase(in: try await stanza.pgBackRest.info()))
             }
             if !Task.isCancelled { observed.repositoryError = nil }
         } catch {
@@ -137,8 +148,8 @@ package actor BackupService {
 
     // MARK: On the primary
 
-    private func backUpIfNeeded(_ stanza: MemberStanza) async throws(BackupError) {
-        let (schedule, primary) = try await inspect(stanza)
+    private func backUpIfNeeded(_ stanza: MemberStanza, _ ownership: StanzaOwnership) async throws(BackupError) {
+        let (schedule, primary) = try await inspect(stanza, ownership)
         if let slot = schedule.nextSlot(after: time.wallTime) {
             nextRepositoryCheck = min(nextRepositoryCheck, time.now + (slot - time.wallTime))
         }
@@ -155,7 +166,7 @@ package actor BackupService {
         if job?.request != .ifMissing || schedule.isBackupMissing {
             let requested = job.flatMap { StanzaInfo.BackupType(rawValue: $0.request.rawValue) }
             guard await backUp(schedule.type(requested: requested, at: time.wallTime), stanza) else { return }
-            result = try await inspect(stanza).schedule
+            result = try await inspect(stanza, ownership).schedule
         }
         job?.label = result.usable.last?.label
         finishJob(nil)
@@ -163,16 +174,19 @@ package actor BackupService {
 
     /// Reads the stanza. Upgrades it after a major upgrade, and fills gaps in the archive.
     private func inspect(
-        _ stanza: MemberStanza
+        _ stanza: MemberStanza, _ ownership: StanzaOwnership
     ) async throws(BackupError) -> (schedule: BackupSchedule, primary: PrimaryState) {
         var info = try await stanza.pgBackRest.info()
+        var hasOwner = try await ownership.verify(try stanza.currentDatabase(in: info))
         let primary = try await PrimaryState(of: stanza.postgres)
         if try await stanza.needsUpgrade(try stanza.currentDatabase(in: info), for: primary) {
             try await stanza.runConnected("stanza-upgrade")
             log.info("upgraded stanza \"\(stanza.settings.stanza)\" to PostgreSQL \(primary.majorVersion)")
-            info = try await stanza.pgBackRest.info()
+            (info, hasOwner) = (try await stanza.pgBackRest.info(), false)
         }
+        if !hasOwner { try await ownership.claim() }
         let database = try stanza.currentDatabase(in: info)
+        let restoreTest = try await stanza.restoreTestRecord(in: database)
         var schedule = BackupSchedule(
             settings: stanza.settings, backups: info.backups(of: database), lineage: primary.lineage,
             restoredTimeline: cluster?.restore?.switches.last?.timeline)
@@ -185,7 +199,8 @@ package actor BackupService {
         var repairError: BackupError?
         if !isVerified, primary.archivingObstacle == nil {
             let repair = ArchiveRepair(
-                pgBackRest: stanza.pgBackRest, primary: primary, walDirectory: stanza.walDirectory,
+                pgBackRest: stanza.pgBackRest.archivingSynchronously, primary: primary,
+                walDirectory: stanza.walDirectory,
                 workDirectory: stanza.workDirectory)
             // A failed repair does not prevent a backup, which also expires old WAL.
             var outcome = ArchiveRepair.Outcome()
@@ -206,7 +221,7 @@ package actor BackupService {
         if let repairError, repairError != observed.repairError {
             log.warning("could not check or repair the WAL archive: \(repairError)")
         }
-        observed.repairError = repairError
+        (observed.repairError, observed.restoreTest) = (repairError, restoreTest)
         verified = isVerified ? (latest?.label, primary.firstUnarchivedSegment) : nil
         (observed.schedule, observed.primary, observed.repositoryError) = (schedule, primary, nil)
         return (schedule, primary)
@@ -218,7 +233,8 @@ package actor BackupService {
         job?.type = type.rawValue
         log.info("starting a backup of type \(type.rawValue)")
         do throws(BackupError) {
-            try await stanza.backUp(type) { [id = job?.id] percentage in
+            try await stanza.backUp(type, after: observed.schedule?.backups.last { $0.type == .full }) {
+                [id = job?.id] percentage in
                 Task { await self.recordProgress(percentage, ofJob: id) }
             }
             log.info("the backup is complete")
@@ -284,15 +300,15 @@ extension BackupService: BackupControl {
                 guard let settings = member.backup.shared else { throw BackupError.notSetUp }
                 var stanza = try MemberStanza(settings, of: member)
                 stanza.pgBackRest.environment = PgBackRest.failFastEnvironment
-                try await stanza.writeConfigurationFile()
-                return .object(try await stanza.catalog().json)
+                try await StanzaOwnership(stanza: stanza, id: member.backup.ownerID).writeConfigurationFile()
+                return .object(try await stanza.catalog())
             case .check:
-                let setup = try StanzaSetup(section: body["backup"], on: member)
+                let setup = try StanzaSetup(request: body, on: member)
                 let result = try await setup.check(isPrimary: status.current.server.isPrimary)
                 if observed.repositoryError != nil { nextRepositoryCheck = time.now }
                 return (try? JSON(encoding: result)) ?? .null
             case .createStanza:
-                try await StanzaSetup(section: body["backup"], on: member).createStanza()
+                try await StanzaSetup(request: body, on: member).createStanza()
                 return .null
             }
         } catch { throw JobFailure(error.description) }

@@ -9,6 +9,7 @@ import SystemPackage
 
 struct MemberStanza: Sendable {
     let settings: BackupSettings
+    let scope: String
     let postgres: PostgresSettings
     let workDirectory: FilePath
     /// Nil if the operator maintains the pgBackRest configuration.
@@ -27,7 +28,7 @@ struct MemberStanza: Sendable {
                 dataDirectory: member.postgres.dataDirectory, workDirectory: directory)
         }
         pgBackRest = PgBackRest(stanza: settings.stanza, configurationFile: configuration?.file)
-        (self.settings, postgres, self.workDirectory) = (settings, member.postgres, directory)
+        (self.settings, scope, postgres, self.workDirectory) = (settings, member.scope, member.postgres, directory)
     }
 
     var walDirectory: FilePath { postgres.dataDirectory.appending("pg_wal") }
@@ -74,8 +75,28 @@ struct MemberStanza: Sendable {
         "channel_binding": "PGCHANNELBINDING", "krbsrvname": "PGKRBSRVNAME",
     ]
 
-    /// Takes a backup. pgBackRest expires old backups only after the new one has succeeded.
-    func backUp(_ type: StanzaInfo.BackupType, onProgress: @escaping @Sendable (Int) -> Void) async throws(BackupError)
+    /// Takes a backup. pgBackRest expires old backups only after the new one has succeeded. `lastFull` is the basis
+    /// for the estimate of its size.
+    func backUp(
+        _ type: StanzaInfo.BackupType, after lastFull: StanzaInfo.Backup?, onProgress: @escaping @Sendable (Int) -> Void
+    )
+        async throws(BackupError)
+    {
+        guard case .directory(let path)? = settings.repository else { return try await runBackup(type, onProgress) }
+        var size = ByteCount.zero
+        if type == .full, let lastFull, lastFull.databaseSize > .zero {
+            let rows = try? await postgres.query("SELECT sum(pg_database_size(oid))::int8 AS size FROM pg_database")
+            let growth = rows?.first?.int("size").map { Double($0) / Double(lastFull.databaseSize.bytes) } ?? 1
+            // New data might compress better, so only a database that has shrunk changes the estimate.
+            size = ByteCount(Int64(Double(lastFull.storedSize.bytes) * min(growth, 1)))
+        }
+        try await RepositoryDirectory(path: path, stanza: settings.stanza).guardBackup(needing: size) {
+            () throws(BackupError) in try await runBackup(type, onProgress)
+        }
+    }
+
+    private func runBackup(_ type: StanzaInfo.BackupType, _ onProgress: @escaping @Sendable (Int) -> Void)
+        async throws(BackupError)
     {
         let retention = ["--repo1-retention-full-type=time", "--repo1-retention-full=\(settings.keepDays)"]
         try await runConnected(
@@ -83,9 +104,32 @@ struct MemberStanza: Sendable {
             within: Self.backupTimeout, onProgress: onProgress)
     }
 
+    /// Lists the backups and the recoverable time ranges of all repositories.
+    func catalog() async throws(BackupError) -> JSONObject {
+        var (lists, errors): ([String: [JSON]], [BackupError]) = ([:], [])
+        for repository in try await pgBackRest.repositories() {
+            do throws(BackupError) {
+                for (name, entries) in try await catalog(of: repository).json.pairs {
+                    lists[name, default: []] += (entries.array ?? []).map { entry in
+                        var fields = entry.object ?? [:]
+                        fields["repository"] = repository.repositoryKey.map { .int(Int64($0)) }
+                        return .object(fields)
+                    }
+                }
+            } catch {
+                errors.append(
+                    repository.repositoryKey.map { BackupError("repo\($0): \(error.message)", hint: error.hint) }
+                        ?? error)
+            }
+        }
+        if lists.isEmpty, let first = errors.first { throw first }
+        if !errors.isEmpty { lists["errors"] = errors.map { .string($0.message) } }
+        return JSONObject(lists.sorted { $0.key < $1.key }.map { ($0.key, .array($0.value)) })
+    }
+
     /// Lists the backups relative to the primary's timeline. On any other member, the newest archived timeline is used,
     /// so that the list is also available while the cluster is down.
-    func catalog() async throws(BackupError) -> BackupCatalog {
+    private func catalog(of pgBackRest: PgBackRest) async throws(BackupError) -> BackupCatalog {
         let info = try await pgBackRest.info()
         let database = try currentDatabase(in: info)
         let archive = try await pgBackRest.archivedWAL(of: database)

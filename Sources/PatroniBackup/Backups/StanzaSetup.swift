@@ -7,6 +7,22 @@ import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 
+/// The settings that `backup setup` proposes to the members.
+package struct StanzaProposal: Sendable {
+    /// The `backup` section of the dynamic configuration.
+    package var section: JSONObject
+    /// The ID with which the cluster claims the stanza, or nil for the one in the member's configuration.
+    package var ownerID: String?
+    /// Whether the stanza is claimed even if it belongs to another cluster.
+    package var takesOver: Bool
+
+    package init(_ section: JSONObject, ownerID: String? = nil, takesOver: Bool = false) {
+        (self.section, self.ownerID, self.takesOver) = (section, ownerID, takesOver)
+    }
+
+    var json: JSONObject { ["backup": .object(section), "owner": JSON(ownerID), "take_over": .bool(takesOver)] }
+}
+
 /// The result of checking proposed settings on a member that can use them.
 package struct MemberBackupCheck: Sendable, Hashable, Codable {
     /// Equal on two members only if they access the same stanza. Nil if the stanza does not exist.
@@ -25,12 +41,15 @@ package struct MemberBackupCheck: Sendable, Hashable, Codable {
 struct StanzaSetup: Sendable {
     private let member: AgentConfiguration
     private var stanza: MemberStanza
+    private let ownerID: String?
+    private let takesOver: Bool
 
-    /// `section` is the proposed `backup` section of the dynamic configuration.
-    init(section: JSON?, on member: AgentConfiguration) throws(BackupError) {
+    /// See ``StanzaProposal`` for the fields of `request`.
+    init(request: JSONObject, on member: AgentConfiguration) throws(BackupError) {
+        (ownerID, takesOver) = (request["owner"]?.string ?? member.backup.ownerID, request["take_over"] == true)
         let settings: BackupSettings?
         do throws(ConfigurationError) {
-            settings = try BackupSettings(dynamic: ["backup": section ?? .null], cluster: member.clusterID)
+            settings = try BackupSettings(dynamic: ["backup": request["backup"] ?? .null], cluster: member.clusterID)
         } catch { throw BackupError("\(error)") }
         guard let settings else { throw BackupError("the request specifies neither a repository nor a stanza") }
         let directory = member.backup.workDirectory.appending("check-" + String(SystemInfo.randomNumber, radix: 16))
@@ -58,16 +77,23 @@ struct StanzaSetup: Sendable {
         let usesCommand = !isOn || (member.backup.archiveCommand ?? command) == command
         return MemberBackupCheck(
             stanzaIdentity: identity, isArchiveModeOn: isOn,
-            isApplied: member.backup.shared == stanza.settings && usesCommand)
+            isApplied: member.backup.shared == stanza.settings && usesCommand
+                && (stanza.configuration == nil || member.backup.ownerID == ownerID))
     }
 
-    /// Creates the stanza unless it exists. This member must be the primary.
+    /// Creates the stanza unless it exists, and claims it. This member must be the primary.
     func createStanza() async throws(BackupError) {
         try await withConfigurationFile { () async throws(BackupError) in
-            guard let database = try await stanza.pgBackRest.info().currentDatabase else {
-                return try await stanza.runConnected("stanza-create")
+            if let database = try await stanza.pgBackRest.info().currentDatabase {
+                try await requireOwnStanza(database)
+                // The archive of an upgraded database does not exist until the leader has upgraded the stanza.
+                if try await stanza.needsUpgrade(database, for: try await PrimaryState(of: member.postgres)) {
+                    try await stanza.runConnected("stanza-upgrade")
+                }
+            } else {
+                try await stanza.runConnected("stanza-create")
             }
-            try await requireOwnStanza(database)
+            try await StanzaOwnership(stanza: stanza, id: ownerID).claim()
         }
     }
 
@@ -82,23 +108,29 @@ struct StanzaSetup: Sendable {
         return try result.get()
     }
 
-    /// A copy of this cluster has the same system identifier. It is recognized by WAL that this cluster has not written.
+    /// Even after a takeover, this cluster's WAL must not collide with the WAL in the archive.
     private func requireOwnStanza(_ database: StanzaInfo.Database) async throws(BackupError) {
         let primary = try await PrimaryState(of: member.postgres)
-        if try await stanza.needsUpgrade(database, for: primary) { return }
+        let isUpgraded = try await stanza.needsUpgrade(database, for: primary)
         let (current, proposed) = (member.backup.shared, stanza.settings)
-        if proposed.repository == nil
-            || current?.repository == proposed.repository && current?.stanza == proposed.stanza
-        {
-            return
-        }
+        if proposed.repository == nil { return }
+        let owner = try await StanzaOwnership(stanza: stanza, id: ownerID).recordedOwner(of: database)
+        let isInUse = current?.repository == proposed.repository && current?.stanza == proposed.stanza
+        if isInUse, owner == nil || owner?.id == ownerID { return }
         let lineage = primary.lineage
-        let newest = try await stanza.pgBackRest.archivedWAL(of: database).segments.keys.max {
+        let archive = try await stanza.pgBackRest.archivedWAL(of: database)
+        if !takesOver, owner.map({ $0.id != ownerID }) ?? !archive.segments.isEmpty {
+            throw .stanzaHasOtherOwner(proposed.stanza, owner: owner?.cluster)
+        }
+        let newest = archive.segments.keys.max {
             ($0.timeline, lineage.number(of: $0)) < ($1.timeline, lineage.number(of: $1))
         }
         // The primary can have completed more segments since it was queried.
         let end = try await PrimaryState(of: member.postgres).currentSegment
-        guard let newest, !lineage.contains(newest) || lineage.number(of: newest) >= end else { return }
+        guard !isUpgraded, let newest,
+            newest.timeline > lineage.timeline
+                || newest.timeline == lineage.timeline && lineage.number(of: newest) >= end
+        else { return }
         throw BackupError(
             "stanza \"\(proposed.stanza)\" holds WAL of another copy of this database (segment \(newest))",
             hint: "Use another repository path or stanza name.")

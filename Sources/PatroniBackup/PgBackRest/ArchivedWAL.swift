@@ -51,12 +51,12 @@ package struct ArchivedWAL: Sendable, Hashable {
 /// A timeline with its ancestors. It determines which segment files a recovery to that timeline reads.
 package struct WALLineage: Sendable, Hashable {
     package let timeline: Timeline
-    /// The contents of the timeline's history file.
+    /// The ancestors of the timeline, with ascending switchpoints.
     package let history: TimelineHistory
     package let segmentSize: UInt64
 
     package init(timeline: Timeline, history: TimelineHistory, segmentSize: UInt64) {
-        (self.timeline, self.history, self.segmentSize) = (timeline, history, segmentSize)
+        (self.timeline, self.history, self.segmentSize) = (timeline, history.withoutUnreachedTimelines, segmentSize)
     }
 
     /// Returns the file that holds segment `number`. The segment in which a timeline ends is read from its successor.

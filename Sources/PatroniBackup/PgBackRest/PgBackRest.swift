@@ -14,6 +14,8 @@ package struct PgBackRest: Sendable, Hashable {
     package var environment: [String: String] = [:]
     /// The words before `pgbackrest`, such as `runuser -u postgres --` for a caller that runs as root.
     package var launcher: [String] = []
+    /// The number of the repository to read, or nil for the first. `archive-get` always searches all repositories.
+    package var repositoryKey: Int?
 
     /// The time allowed for a command that only reads or writes a few small files.
     package static let queryTimeout = Duration.seconds(120)
@@ -51,8 +53,11 @@ package struct PgBackRest: Sendable, Hashable {
         by deadline: Moment = SystemClock().now + queryTimeout, onProgress: (@Sendable (Int) -> Void)? = nil
     ) async throws(BackupError) -> String {
         let logging = ["--log-level-console=\(onProgress == nil ? "off" : "detail")", "--log-level-stderr=warn"]
+        let readsOneRepository = ["info", "repo-ls", "repo-get", "restore"].contains(command)
+        let repository = readsOneRepository ? repositoryKey.map { ["--repo=\($0)"] } ?? [] : []
         let program = ProgramRun(
-            launcher + commandLine + logging + [command] + arguments, environment: environment, input: input,
+            launcher + commandLine + logging + repository + [command] + arguments, environment: environment,
+            input: input,
             output: .captured(limit: onProgress == nil ? 1 << 29 : 1 << 20))
         let result: ProgramResult
         do throws(ProgramError) {
@@ -89,6 +94,33 @@ package struct PgBackRest: Sendable, Hashable {
         try StanzaInfo(output: try await run("info", ["--output=json"]))
     }
 
+    /// Returns one value for each configured repository, in pgBackRest's order of priority.
+    func repositories() async throws(BackupError) -> [PgBackRest] {
+        let keys = try StanzaInfo.repositoryKeys(in: try await run("info", ["--output=json"]))
+        guard keys.count > 1 else { return [self] }
+        return keys.map { key in
+            var repository = self
+            repository.repositoryKey = key
+            return repository
+        }
+    }
+
+    /// Returns the components of the release number, such as `[2, 55, 1]`.
+    func version() async throws(BackupError) -> [Int] {
+        let result = try? await ProgramRun(launcher + ["pgbackrest", "version"], output: .captured)
+            .result(by: SystemClock().now + Self.queryTimeout)
+        let numbers = result?.output.split { !$0.isNumber }.compactMap { Int($0) } ?? []
+        if numbers.isEmpty { throw BackupError("could not determine the version of pgBackRest") }
+        return numbers
+    }
+
+    /// Returns a copy for `archive-push` of a file that PostgreSQL has not queued, which asynchronous mode rejects.
+    var archivingSynchronously: PgBackRest {
+        var copy = self
+        copy.environment["PGBACKREST_ARCHIVE_ASYNC"] = "n"
+        return copy
+    }
+
     /// Lists the archive of one of the stanza's databases.
     package func archivedWAL(of database: StanzaInfo.Database) async throws(BackupError) -> ArchivedWAL {
         let arguments = ["--recurse", archivePath(of: database)]
@@ -118,7 +150,7 @@ package struct PgBackRest: Sendable, Hashable {
         try await json(from: "repo-ls", ["archive/\(stanza)"])["archive.info"]?["time"]?.int ?? 0
     }
 
-    private func archivePath(of database: StanzaInfo.Database) -> String { "archive/\(stanza)/\(database.archiveID)" }
+    func archivePath(of database: StanzaInfo.Database) -> String { "archive/\(stanza)/\(database.archiveID)" }
 
     private func json(from command: String, _ arguments: [String], within limit: Duration = queryTimeout)
         async throws(BackupError) -> JSON

@@ -46,16 +46,22 @@ package struct StanzaInfo: Sendable, Hashable {
     package func backups(of database: Database) -> [Backup] { backups.filter { $0.databaseID == database.id } }
 
     /// Parses the output of `pgbackrest info --output=json`.
-    init(output: String) throws(BackupError) {
+    init(output: String) throws(BackupError) { try self.init(try Self.json(output)) }
+
+    static func repositoryKeys(in output: String) throws(BackupError) -> [Int] {
+        (try json(output).array?.first?["repo"]?.array ?? []).compactMap { $0["key"]?.int.map(Int.init) }
+    }
+
+    private static func json(_ output: String) throws(BackupError) -> JSON {
         // pgBackRest quotes a file that it could not decrypt without escaping its control characters.
         let printable = String(String.UnicodeScalarView(output.unicodeScalars.filter { $0.value >= 0x20 }))
         guard let json = try? JSON.parse(printable) else {
-            throw BackupError("could not parse the output of pgbackrest info", hint: Self.passphraseHint)
+            throw BackupError("could not parse the output of pgbackrest info", hint: passphraseHint)
         }
-        try self.init(json)
+        return json
     }
 
-    /// Reads the first repository. Throws if it is unreadable, which pgBackRest reports only in its output.
+    /// Reads the first repository in the output. Throws if it is unreadable, which pgBackRest reports only in its output.
     init(_ output: JSON) throws(BackupError) {
         guard let stanza = output.array?.first else { return }
         let status = (stanza["repo"]?.array?.first ?? stanza)["status"]
@@ -65,9 +71,11 @@ package struct StanzaInfo: Sendable, Hashable {
             let hint = Self.hints.first { reason.contains($0.text) }?.hint
             throw BackupError("could not read the backup repository: \(reason)", hint: hint)
         }
-        databases = (stanza["db"]?.array ?? []).filter(Self.isInFirstRepository).compactMap(Database.init)
+        let key = stanza["repo"]?.array?.first?["key"]?.int ?? 1
+        func isInRepository(_ entry: JSON) -> Bool { entry["repo-key"]?.int ?? key == key }
+        databases = (stanza["db"]?.array ?? []).filter(isInRepository).compactMap(Database.init)
             .sorted { $0.id < $1.id }
-        backups = (stanza["backup"]?.array ?? []).filter { Self.isInFirstRepository($0["database"] ?? .null) }
+        backups = (stanza["backup"]?.array ?? []).filter { isInRepository($0["database"] ?? .null) }
             .compactMap(Backup.init)
     }
 
@@ -79,8 +87,6 @@ package struct StanzaInfo: Sendable, Hashable {
         (text: "failed with 404", hint: "Check that the bucket exists."),
     ]
     private static let otherErrorCode: Int64 = 99
-
-    private static func isInFirstRepository(_ entry: JSON) -> Bool { (entry["repo-key"]?.int ?? 1) == 1 }
 }
 
 extension StanzaInfo.Database {

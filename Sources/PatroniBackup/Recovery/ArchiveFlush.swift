@@ -10,6 +10,8 @@ struct ArchiveFlush: Sendable {
     let segment: WALSegmentName
     /// The primary's time immediately before the last commit in the archived WAL.
     let time: WallTime
+    /// The databases on the primary that an interrupted DROP DATABASE has left unusable.
+    let invalidDatabases: [String]
     /// The reason why the latest WAL is not in the archive, or nil if it is.
     private(set) var failure: BackupError?
 
@@ -17,7 +19,7 @@ struct ArchiveFlush: Sendable {
     private static let stallTimeout = Duration.seconds(30)
 
     /// Commits an empty transaction, switches to a new WAL segment, and waits until the old segment is archived. The
-    /// commit is required, because a recovery stops at a time only when it finds a later transaction.
+    /// commit is required, because only a later transaction proves that the archive reaches a time.
     /// Returns nil if the server is in recovery.
     init?(on primary: ConnectionString, time clock: any TimeSource) async throws(SQLError) {
         let connection = try await SQLConnection.open(primary, by: clock.now + .seconds(10), time: clock)
@@ -30,9 +32,16 @@ struct ArchiveFlush: Sendable {
             """
             SELECT pg_catalog.txid_current(), (extract(epoch FROM pg_catalog.clock_timestamp()) * 1e6)::int8 AS now
             """)
-        let name = try await query("SELECT pg_catalog.pg_walfile_name(pg_catalog.pg_switch_wal())")?[0]
+        // After a concurrent switch, the result is the start of the open segment. Whether pg_walfile_name() maps that
+        // LSN to the previous segment depends on the version.
+        let end = try await query("SELECT pg_catalog.pg_switch_wal() AS lsn")?.lsn("lsn") ?? LSN(1)
+        let name = try await query("SELECT pg_catalog.pg_walfile_name($1)", [LSN(end.rawValue - 1).description])?[0]
         guard let now = commit?.time("now"), let segment = name.flatMap({ WALSegmentName($0) }) else { return nil }
         (self.segment, time) = (segment, now)
+        invalidDatabases = try await connection.query(
+            RecoveryResult.invalidDatabasesQuery, by: clock.now + .seconds(30)
+        )
+        .compactMap { $0[0] }
         var (archived, deadline): (String?, Moment) = (nil, clock.now + Self.stallTimeout)
         let limit = clock.now + .seconds(600)
         while true {

@@ -5,12 +5,13 @@ import PatroniPlatform
 import PatroniPostgres
 import PatroniSupport
 import PatroniWAL
+import PatroniWALRecovery
 import SystemPackage
 
 struct WALEvent: Sendable, Hashable {
     enum Kind: Sendable, Hashable {
-        /// A commit or an abort. These are the only records at which a recovery to a time can stop.
-        case transactionEnd(WallTime)
+        /// A commit, an abort or PREPARE TRANSACTION. `committed` has the IDs of a commit and of its subtransactions.
+        case transactionEnd(WallTime, committed: [UInt32])
         case restorePoint(String, WallTime)
         /// The first record after a standby was promoted.
         case promotion(WallTime)
@@ -24,7 +25,7 @@ struct WALEvent: Sendable, Hashable {
     var lsn: LSN
     var kind: Kind
 
-    var transactionTime: WallTime? { if case .transactionEnd(let time) = kind { time } else { nil } }
+    var transactionTime: WallTime? { if case .transactionEnd(let time, _) = kind { time } else { nil } }
 }
 
 /// Downloads segments into the workspace, and keeps at most two of them.
@@ -147,10 +148,10 @@ private struct SegmentFiles: WALSource, Sendable {
         case (WALRecord.ResourceManagerID.xlog, 0x70): return .restorePoint(text(at: 8), time())
         case (WALRecord.ResourceManagerID.xlog, 0x90): return .promotion(time())
         case (Self.tablespaceResourceManager, 0x00): return .tablespaceCreation(FilePath(text(at: 4)))
-        // The operations are COMMIT, ABORT, COMMIT PREPARED and ABORT PREPARED.
-        case (WALRecord.ResourceManagerID.transaction, let info) where [0x00, 0x20, 0x30, 0x40].contains(info & 0x70):
-            return .transactionEnd(time())
-        default: return nil
+        default:
+            return TransactionEndRecord(record, header.format).map {
+                .transactionEnd($0.time, committed: $0.kind == .committed ? [$0.xid] + $0.subtransactions : [])
+            }
         }
     }
 }

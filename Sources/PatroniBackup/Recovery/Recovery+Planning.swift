@@ -7,10 +7,19 @@ import PatroniSupport
 import SystemPackage
 
 extension Recovery {
-    /// Returns the database of the stanza whose backups precede `target`. Each major upgrade adds a database.
-    package static func database(for target: RestoreTarget, in info: StanzaInfo, stanza: String) throws(BackupError)
-        -> StanzaInfo.Database
+    /// Returns the database of the stanza whose backups precede the target. Each major upgrade adds a database.
+    package static func database(
+        for target: RestoreTarget, backup label: String? = nil, in info: StanzaInfo, stanza: String
+    )
+        throws(BackupError) -> StanzaInfo.Database
     {
+        if let label {
+            let backup = info.backups.first { $0.label == label }
+            if let database = info.databases.first(where: { $0.id == backup?.databaseID }) { return database }
+            throw BackupError(
+                "stanza \"\(stanza)\" has no backup \(JSON.string(label).text())",
+                hint: "Run \"patronictl backup list\".")
+        }
         if case .time(let time) = target, let backup = info.backups.last(where: { $0.stopTime <= time.time }),
             let database = info.databases.first(where: { $0.id == backup.databaseID })
         {
@@ -22,16 +31,43 @@ extension Recovery {
         return database
     }
 
-    /// Returns a plan that reaches `target`, or throws the reason why there is none.
+    /// Returns a plan that reaches `target` from the first repository that has one, or throws the reason why there is none.
     ///
     /// - Parameters:
     ///   - timeline: The timeline to follow. The default for a time is the branch that the cluster was on at that time.
+    ///   - backup: The label of the only backup to use.
     ///   - primary: A superuser connection to the cluster's primary, which then archives its latest WAL first.
-    package func plan(to target: RestoreTarget, timeline: Timeline? = nil, primary: ConnectionString?)
+    package func plan(
+        to target: RestoreTarget, timeline: Timeline? = nil, backup: String? = nil, primary: ConnectionString?
+    )
         async throws(BackupError) -> RecoveryPlan
     {
-        let info = try await repository.info()
-        let database = try Self.database(for: target, in: info, stanza: repository.stanza)
+        // Releases of pgBackRest before 2.39 create their lock directory, which is in the workspace, for every command.
+        try await workspace.create()
+        let result = await Result.of { () async throws(BackupError) -> RecoveryPlan in
+            var errors: [BackupError] = []
+            for source in try await repository.repositories() {
+                do throws(BackupError) {
+                    return try await plan(
+                        to: target, timeline: timeline, backup: backup, from: source, primary: primary)
+                } catch {
+                    errors.append(
+                        source.repositoryKey.map { BackupError("repo\($0): \(error.message)", hint: error.hint) }
+                            ?? error)
+                }
+            }
+            throw BackupError(errors.map(\.message).joined(separator: "; "), hint: errors.first?.hint)
+        }
+        await removePlanningFiles()
+        return try result.get()
+    }
+
+    private func plan(
+        to target: RestoreTarget, timeline: Timeline?, backup label: String?, from source: PgBackRest,
+        primary: ConnectionString?
+    ) async throws(BackupError) -> RecoveryPlan {
+        let info = try await source.info()
+        let database = try Self.database(for: target, backup: label, in: info, stanza: source.stanza)
         try await requireBinaries(for: database)
         var (flush, archiveProblem): (ArchiveFlush?, BackupError?) = (nil, nil)
         if let primary {
@@ -46,7 +82,7 @@ extension Recovery {
                         """)
             }
         }
-        try await flush?.verify(in: repository, info.currentDatabase ?? database)
+        try await flush?.verify(in: source, info.currentDatabase ?? database)
         archiveProblem = archiveProblem ?? flush?.failure
         if case .time(let requested) = target, let flush, requested.time > flush.time {
             throw BackupError(
@@ -56,48 +92,53 @@ extension Recovery {
         if target == .latest, let archiveProblem { throw archiveProblem }
         var plan: RecoveryPlan
         do throws(BackupError) {
-            plan = try await withPlanner(info, database, newestTimeline: flush?.segment.timeline) {
-                planner throws(BackupError) in try await planner.plan(to: target, timeline: timeline)
-            }
+            let backups = info.backups(of: database).filter { $0.label == label ?? $0.label }
+            var planner = try await planner(
+                for: source, database, backups: backups, newestTimeline: flush?.segment.timeline)
+            plan = try await planner.plan(to: target, timeline: timeline)
         } catch {
             throw archiveProblem.map { BackupError("\(error.message); \($0.message)", hint: $0.hint) } ?? error
         }
         if let archiveProblem { plan.notices.append("WARNING: \(archiveProblem.message)") }
-        plan.tablespaces = try await tablespaces(inBackup: plan.backupLabel)
+        (plan.repositoryKey, plan.acceptedInvalidDatabases) = (source.repositoryKey, flush?.invalidDatabases)
+        do throws(BackupError) { plan.tablespaces = try await source.tablespaces(inBackup: plan.backupLabel) } catch {
+            if plan.fallbacks?.isEmpty != false { throw error }
+            plan.notices.append("WARNING: an older backup will be used if this error persists: \(error.message)")
+        }
         if liveDataDirectory == nil {
             try await tablespaces.requireAvailable(plan.tablespaces.values.map { FilePath($0) })
         }
         try await offPool { [plan] () throws(BackupError) in
-            try RecoveryDiskSpace(for: [directory] + tablespaces.destinations(for: plan).values)
-                .requireRoom(for: plan.size)
+            try DiskReserve(for: [directory] + tablespaces.destinations(for: plan).values)
+                .requireRoom(for: plan.size, hint: "Free up disk space, or use another node.")
         }
         return plan
     }
 
-    func tablespacesCreated(after plan: RecoveryPlan) async throws(BackupError) -> [TablespaceCreation] {
+    func tablespacesCreated(after plan: RecoveryPlan) async throws(BackupError) -> [FilePath] {
         let info = try await repository.info()
-        let database = try Self.database(for: plan.target, in: info, stanza: repository.stanza)
-        return try await withPlanner(info, database, newestTimeline: nil) { planner throws(BackupError) in
-            try await planner.tablespacesCreated(after: plan)
-        }
+        let database = try Self.database(
+            for: plan.target, backup: plan.backupLabel, in: info, stanza: repository.stanza)
+        var planner = try await planner(
+            for: repository, database, backups: info.backups(of: database), newestTimeline: nil)
+        return try await planner.tablespacesCreated(after: plan)
     }
 
-    private func withPlanner<Value>(
-        _ info: StanzaInfo, _ database: StanzaInfo.Database, newestTimeline: Timeline?,
-        _ body: (inout RecoveryPlanner) async throws(BackupError) -> Value
-    ) async throws(BackupError) -> Value {
+    private func planner(
+        for source: PgBackRest, _ database: StanzaInfo.Database, backups: [StanzaInfo.Backup], newestTimeline: Timeline?
+    ) async throws(BackupError) -> RecoveryPlanner {
         let live = try await readableLiveDataDirectory(of: database)
-        let result = await Result.of { () async throws(BackupError) in
-            var planner = try await RecoveryPlanner(
-                repository, database, backups: info.backups(of: database), newestTimeline: newestTimeline,
-                scanner: try await ArchiveScanner(repository, database, dataDirectory: live, in: workspace))
-            return try await body(&planner)
-        }
+        return try await RecoveryPlanner(
+            source, database, backups: backups, newestTimeline: newestTimeline,
+            scanner: try await ArchiveScanner(source, database, dataDirectory: live, in: workspace))
+    }
+
+    /// The separate task also removes the files after a cancellation.
+    private func removePlanningFiles() async {
         _ = await Task {
             guard await offPool({ workspace.dataMarker.exists }) else { return try await workspace.removeIfOwned() }
             try await workspace.remove(ArchiveScanner.directory(in: workspace))
         }.result
-        return try result.get()
     }
 
     /// Throws if the live data is another database than the one in the repository.
@@ -133,21 +174,5 @@ extension Recovery {
         if version.lexicographicallyPrecedes([13, 5]) {
             throw BackupError("cannot recover safely with PostgreSQL \(word ?? "")", hint: "Install 13.5 or later.")
         }
-    }
-
-    /// Reads the backup's manifest, because `pgbackrest info` reports tablespaces as JSON only since release 2.41.
-    private func tablespaces(inBackup label: String) async throws(BackupError) -> [String: String] {
-        let manifest = try await repository.run("repo-get", ["backup/\(repository.stanza)/\(label)/backup.manifest"])
-        let section = await offPool { manifest.splitAtLineFeeds().drop { $0 != "[backup:target]" } }
-        if section.isEmpty { throw BackupError("could not parse the manifest of backup \(label)") }
-        var locations: [String: String] = [:]
-        for line in section.dropFirst().prefix(while: { $0.first != "[" }) where line.hasPrefix("pg_tblspc/") {
-            let entry = try? JSON.parse(String(line.drop { $0 != "=" }.dropFirst()))
-            guard let oid = entry?["tablespace-id"]?.string, let location = entry?["path"]?.string else {
-                throw BackupError("could not parse the tablespaces of backup \(label)")
-            }
-            locations[oid] = location
-        }
-        return locations
     }
 }

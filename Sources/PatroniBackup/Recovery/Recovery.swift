@@ -5,7 +5,6 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniPostgres
 import PatroniSupport
-import Synchronization
 import SystemPackage
 
 /// The result is a cleanly shut down data directory on a new timeline, with the configuration files of the backup. The
@@ -15,6 +14,13 @@ package struct Recovery: Sendable {
     let repository: PgBackRest
     /// The data directory of the member on this host, or nil on a new node.
     let liveDataDirectory: FilePath?
+    /// Values of ``libraryParameters`` that replace those in the restored configuration files.
+    package var librarySettings: [String: String] = [:]
+    /// If false, only the WAL in the directory is replayed.
+    var usesRepository = true
+
+    /// The parameters that select the libraries with which the WAL was written.
+    static let libraryParameters = ["shared_preload_libraries", "dynamic_library_path"]
 
     var directory: FilePath { workspace.dataDirectory }
     var time: any TimeSource { workspace.time }
@@ -35,6 +41,7 @@ package struct Recovery: Sendable {
 
     /// The `restore_command` for the restored directory.
     package var restoreCommand: String {
+        guard usesRepository else { return "exit 1" }
         let environment = repository.environment.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }
         let prefix = MemberBackupSettings.walCommand(["env"] + environment)
         let path = MemberBackupSettings.walCommand(["--pg1-path=\(directory)"])
@@ -44,52 +51,68 @@ package struct Recovery: Sendable {
     }
 
     /// Removes the remains of an earlier run, and then executes the plan. If this throws, call ``remove()``.
-    ///
-    /// - Parameters:
-    ///   - preloadLibraries: The value of `shared_preload_libraries`, or nil for the value in the backup.
-    ///   - minimumTimeline: The lowest ID for the new timeline.
+    /// `minimumTimeline` is the lowest ID for the new timeline.
     package func run(
-        _ plan: RecoveryPlan, preloadLibraries: String?, minimumTimeline: Timeline? = nil,
-        progress: @escaping @Sendable (String) -> Void
+        _ preferred: RecoveryPlan, minimumTimeline: Timeline? = nil, progress: @escaping @Sendable (String) -> Void
     ) async throws(BackupError) -> RecoveryResult {
-        try await remove()
-        let destinations = await offPool { tablespaces.destinations(for: plan) }
-        let space = await offPool { RecoveryDiskSpace(for: [directory] + destinations.values) }
-        try await workspace.createWithDataDirectory()
-        try await tablespaces.claim(Array(destinations.values))
-        try await restoreBackup(plan, destinations, space, progress)
+        let plan = try await restoreFirstIntactBackup(of: preferred, progress)
         try await copyLiveHistory(of: plan.timeline)
         if let minimumTimeline { try await skipTimelines(after: plan.timeline, before: minimumTimeline) }
-        var server = RecoveryServer(workspace: workspace, settings: [:])
-        server.settings["shared_preload_libraries"] =
-            if let preloadLibraries { preloadLibraries } else { await restoredPreloadLibraries() }
+        let server = server(await effectiveLibrarySettings())
         progress("replaying the WAL")
-        try await replay(plan, with: server, space, progress)
+        let reserve = await offPool { DiskReserve(for: [directory] + tablespaces.destinations(for: plan).values) }
+        try await reserve.protect(from: "the recovery", time: time) { () throws(BackupError) in
+            try await replay(plan, with: server, progress)
+        }
         let prefix = "last completed transaction was at log time "
         let last = await server.logTail().last { $0.contains(prefix) }?.split(separator: prefix).last
-        guard let newest = await offPool({ HistoryFile.newest(in: directory.appending("pg_wal")) }),
-            let fork = newest.history.rows.last
-        else { throw BackupError("could not read the history of the new timeline in \"\(directory)\"") }
+        let (timeline, fork) = try await correctNewHistory()
+        let invalid = try await server.query(RecoveryResult.invalidDatabasesQuery)
+        if let accepted = preferred.acceptedInvalidDatabases,
+            let name = invalid.first(where: { !accepted.contains($0) })
+        {
+            throw BackupError(
+                RecoveryResult.invalidMessage(database: name),
+                hint: "Choose a time before the statement began, or after it committed.")
+        }
         return RecoveryResult(
-            timeline: newest.timeline, forkLSN: fork.switchpoint,
-            lastTransaction: last.flatMap { WallTime(text: String($0)) },
+            timeline: timeline, forkLSN: fork, lastTransaction: last.flatMap { WallTime(text: String($0)) },
             databases: try await server.query(
-                "SELECT datname::text FROM pg_catalog.pg_database WHERE datallowconn AND datconnlimit > -2 ORDER BY 1"))
+                "SELECT datname::text FROM pg_catalog.pg_database WHERE datallowconn AND datconnlimit > -2 ORDER BY 1"),
+            invalidDatabases: invalid, sourceParameters: try await server.parameters(recordedIn: sourceControlDirectory)
+        )
     }
 
-    /// Returns a server for statements on the result of ``run(_:preloadLibraries:minimumTimeline:progress:)``.
-    package func server(preloadLibraries: String = "") -> RecoveryServer {
-        RecoveryServer(workspace: workspace, settings: ["shared_preload_libraries": preloadLibraries])
+    /// Returns a server for statements on the result of ``run(_:minimumTimeline:progress:)``.
+    package func server(_ settings: [String: String] = [:]) -> RecoveryServer {
+        RecoveryServer(workspace: workspace, settings: settings)
     }
 
-    /// Returns `shared_preload_libraries` from the configuration files in the restored directory.
-    package func restoredPreloadLibraries() async -> String {
-        await offPool { [directory] in
+    /// Returns ``librarySettings``, completed from the configuration files in the restored directory.
+    package func effectiveLibrarySettings() async -> [String: String] {
+        await offPool {
             let lines = ["postgresql.base.conf", "postgresql.conf", "postgresql.auto.conf"].flatMap { name in
                 ((try? FileReading.text(directory.appending(name))) ?? "").splitAtLineFeeds()
             }
-            return lines.compactMap(ConfigurationLine.init).last { $0.name == "shared_preload_libraries" }?.value ?? ""
+            let restored = lines.compactMap(ConfigurationLine.init).filter { Self.libraryParameters.contains($0.name) }
+            return Dictionary(restored.map { ($0.name, $0.value) }) { $1 }.merging(librarySettings) { $1 }
         }
+    }
+
+    /// Has a copy of the control file from the end of the replay, before the server records its own parameters.
+    private var sourceControlDirectory: FilePath { workspace.path.appending("source") }
+
+    /// Removes the timelines that the recovery has not reached from the new history, because pg_rewind and pgBackRest
+    /// assume ascending switchpoints. Returns the new timeline and its start.
+    private func correctNewHistory() async throws(BackupError) -> (timeline: Timeline, fork: LSN) {
+        let wal = directory.appending("pg_wal")
+        guard let newest = await offPool({ HistoryFile.newest(in: wal) }), let fork = newest.history.rows.last
+        else { throw BackupError("could not read the history of the new timeline in \"\(directory)\"") }
+        if case let reached = newest.history.withoutUnreachedTimelines, reached != newest.history {
+            let file = HistoryFile.path(of: newest.timeline, in: wal)
+            try await workspace.shell(#"cat > "$1"; sync -- "$1""#, [file.string], input: reached.historyFileText)
+        }
+        return (newest.timeline, fork.switchpoint)
     }
 
     /// Renames the restored directory, and removes the temporary files. `destination` must be empty or missing.
@@ -127,47 +150,6 @@ package struct Recovery: Sendable {
         try await workspace.removeIfOwned()
     }
 
-    private func restoreBackup(
-        _ plan: RecoveryPlan, _ destinations: [String: FilePath], _ space: RecoveryDiskSpace,
-        _ progress: @escaping @Sendable (String) -> Void
-    ) async throws(BackupError) {
-        // Without link options, pgBackRest restores a symbolic link such as `pg_wal` as a directory.
-        let arguments =
-            ["--pg1-path=\(directory)", "--set=\(plan.backupLabel)", "--type=none", "--no-link-all", "--no-delta"]
-            + ["link-map", "db-include", "tablespace-map-all"].map { "--reset-\($0)" }
-            + destinations.map { "--tablespace-map=\($0.key)=\($0.value)" }
-        progress("restoring backup \(plan.backupLabel)")
-        let failure = await withTaskGroup(of: BackupError?.self) { group in
-            group.addTask {
-                let reported = Mutex(0)
-                do throws(BackupError) {
-                    try await repository.run("restore", arguments, by: .distantFuture) { percentage in
-                        let step = percentage / 10 * 10
-                        if step > reported.withLock({ exchange(&$0, with: max($0, step)) }) {
-                            progress("restored \(step)%")
-                        }
-                    }
-                    return nil
-                } catch { return error }
-            }
-            group.addTask {
-                while !Task.isCancelled {
-                    do throws(BackupError) {
-                        try await offPool { () throws(BackupError) in try space.requireReserve() }
-                    } catch { return error }
-                    await time.sleep(until: time.now + .milliseconds(200))
-                }
-                return .cancelled
-            }
-            defer { group.cancelAll() }
-            return await group.next() ?? nil
-        }
-        if let failure { throw failure }
-        // With `tablespace_map`, PostgreSQL would point the links back to the original locations.
-        try await workspace.shell(
-            #"cd "$1"; rm -f tablespace_map standby.signal; touch recovery.signal"#, [directory.string])
-    }
-
     /// Supplies a history file that is missing from the archive because archiving was enabled later. Without it, the
     /// new timeline's history would lack the ancestors that pg_rewind compares.
     private func copyLiveHistory(of timeline: Timeline) async throws(BackupError) {
@@ -184,34 +166,46 @@ package struct Recovery: Sendable {
         let wal = directory.appending("pg_wal")
         for skipped in stride(from: timeline.rawValue + 1, to: minimum.rawValue, by: 1).map({ Timeline($0) }) {
             let file = HistoryFile.path(of: skipped, in: wal)
-            do throws(BackupError) {
-                try await repository.run("archive-get", ["--pg1-path=\(directory)", file.fileName, file.string])
+            if try await fetchFromArchive(file) {
                 try await workspace.write("", to: wal.appending("archive_status/\(file.fileName).done"))
-            } catch  where error.exitStatus == 1 {
-                do throws(FileError) {
-                    try await offPool { () throws(FileError) in
-                        try SkippedTimelines.writePlaceholders(for: [skipped], parentTimeline: timeline, in: wal)
-                    }
-                } catch { throw BackupError("\(error)") }
+                continue
             }
+            try await copyLiveHistory(of: skipped)
+            do throws(FileError) {
+                try await offPool { () throws(FileError) in
+                    try SkippedTimelines.writePlaceholders(for: [skipped], parentTimeline: timeline, in: wal)
+                }
+            } catch { throw BackupError("\(error)") }
         }
     }
 
+    /// Returns false if the archive does not have the file.
+    private func fetchFromArchive(_ file: FilePath) async throws(BackupError) -> Bool {
+        guard usesRepository else { return false }
+        do {
+            try await repository.run("archive-get", ["--pg1-path=\(directory)", file.fileName, file.string])
+            return true
+        } catch  where error.exitStatus == 1 { return false }
+    }
+
     private func replay(
-        _ plan: RecoveryPlan, with server: RecoveryServer, _ space: RecoveryDiskSpace, _ progress: (String) -> Void
+        _ plan: RecoveryPlan, with server: RecoveryServer, _ progress: (String) -> Void
     ) async throws(BackupError) {
         var nextReport = time.now + .seconds(10)
-        func poll() async throws(BackupError) {
-            try await offPool { () throws(BackupError) in try space.requireReserve() }
+        let control = sourceControlDirectory.appending("global")
+        try await workspace.shell(#"mkdir -p -- "$1""#, [control.string])
+        func poll() async {
             guard time.now >= nextReport else { return }
             nextReport = time.now + .seconds(10)
             let names = await server.logTail().flatMap { $0.split(separator: "\"") }
             if let segment = names.compactMap({ WALSegmentName($0) }).last { progress("replaying segment \(segment)") }
         }
-        func recover(_ plan: RecoveryPlan) async throws(BackupError) {
+        func recover() async throws(BackupError) {
             var replaying = server
             replaying.settings.merge(plan.targetSettings) { $1 }
-            replaying.settings["restore_command"] = restoreCommand
+            // PostgreSQL requests a history file last, when it chooses the new timeline.
+            let copy = MemberBackupSettings.walCommand(["cp", "global/pg_control", control.string])
+            replaying.settings["restore_command"] = "case %f in *.history) \(copy);; esac; \(restoreCommand)"
             // PostgreSQL resumes at its last restartpoint. The delay starts again if the replay has reached another file.
             var (delay, lastFailure): (Duration, BackupError?) = (.zero, nil)
             while true {
@@ -225,25 +219,17 @@ package struct Recovery: Sendable {
             }
         }
         try await tablespaces.setLinks(writable: false)
-        do throws(BackupError) { try await recover(plan) } catch {
+        do throws(BackupError) { try await recover() } catch {
             guard error.message.contains("Tablespace/CREATE") else { throw error }
-            try await recover(try await planAfterTablespaceCreation(plan))
+            try await allowTablespaceCreation(in: plan)
+            try await recover()
         }
         try await tablespaces.setLinks(writable: true)
         try await tablespaces.removeDropped()
     }
 
-    /// Returns the plan with which a replay that has failed at CREATE TABLESPACE can continue safely.
-    private func planAfterTablespaceCreation(_ plan: RecoveryPlan) async throws(BackupError) -> RecoveryPlan {
-        let creations = try await tablespacesCreated(after: plan)
-        // A recovery to a time continues up to the first later commit. Stopping at the record gives the same data.
-        if case .time(let target) = plan.stopPoint, let first = creations.first,
-            let next = first.nextTransaction, next > target.time
-        {
-            var shortened = plan
-            (shortened.stopPoint, shortened.includesStopPoint) = (.lsn(first.lsn), false)
-            return shortened
-        }
+    /// Lets a replay that has failed at CREATE TABLESPACE continue, or throws if that is not safe.
+    private func allowTablespaceCreation(in plan: RecoveryPlan) async throws(BackupError) {
         guard liveDataDirectory == nil else {
             throw BackupError(
                 """
@@ -256,8 +242,7 @@ package struct Recovery: Sendable {
                     """)
         }
         // The replay can write to the new locations if nothing else uses them.
-        try await tablespaces.claim(creations.map(\.location).filter { !$0.isEmpty })
+        try await tablespaces.claim(try await tablespacesCreated(after: plan).filter { !$0.isEmpty })
         try await tablespaces.setLinks(writable: true)
-        return plan
     }
 }

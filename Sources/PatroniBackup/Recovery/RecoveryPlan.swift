@@ -14,7 +14,7 @@ package struct RecoveryPlan: Sendable, Hashable, Codable {
     package var timeline: Timeline
     /// Whether the backup was taken on that timeline.
     var staysOnBackupTimeline: Bool
-    /// The value of `recovery_target_time` or `recovery_target_lsn`. A stop point is always set, so that PostgreSQL
+    /// An LSN, or a time in a plan that an earlier release has saved. A stop point is always set, so that PostgreSQL
     /// fails instead of ending the recovery early if it cannot read the WAL.
     var stopPoint: RestoreTarget
     var includesStopPoint: Bool
@@ -22,9 +22,17 @@ package struct RecoveryPlan: Sendable, Hashable, Codable {
     var tablespaces: [String: String] = [:]
     /// Facts that the operator should know before the recovery starts.
     package var notices: [String] = []
+    /// See ``PgBackRest/repositoryKey``.
+    var repositoryKey: Int?
+    /// Plans that reach the same stop point from other backups, in order of preference.
+    package var fallbacks: [RecoveryPlan]?
+    /// The databases that are allowed to be invalid in the result, or nil if any are.
+    var acceptedInvalidDatabases: [String]?
 
     private enum CodingKeys: String, CodingKey {
-        case target, size, timeline, tablespaces, notices
+        case target, size, timeline, tablespaces, notices, fallbacks
+        case repositoryKey = "repository"
+        case acceptedInvalidDatabases = "accepted_invalid_databases"
         case backupLabel = "backup"
         case backupTime = "backup_time"
         case staysOnBackupTimeline = "stays_on_backup_timeline"
@@ -34,7 +42,7 @@ package struct RecoveryPlan: Sendable, Hashable, Codable {
 
     package var summary: [String] {
         [
-            "restore backup \(backupLabel) (\(size.humanReadable), finished at \(backupTime.iso8601(separator: " ")))",
+            "restore backup \(backupLabel)\(repositoryKey.map { " from repo\($0)" } ?? "") (\(size.humanReadable), finished at \(backupTime.iso8601(separator: " ")))",
             "replay the WAL of timeline \(timeline) to \(target)",
         ] + notices
     }
@@ -52,7 +60,10 @@ package struct RecoveryPlan: Sendable, Hashable, Codable {
     }
 }
 
-package struct RecoveryResult: Sendable, Hashable, Codable {
+package struct RecoveryResult: Sendable, Hashable {
+    static let invalidDatabasesQuery =
+        "SELECT datname::text FROM pg_catalog.pg_database WHERE datconnlimit = -2 ORDER BY 1"
+
     /// The new timeline of the recovered data directory.
     package var timeline: Timeline
     /// The LSN at which the new timeline begins.
@@ -61,15 +72,18 @@ package struct RecoveryResult: Sendable, Hashable, Codable {
     package var lastTransaction: WallTime?
     /// The databases that accept connections.
     package var databases: [String]
-
-    private enum CodingKeys: String, CodingKey {
-        case timeline, databases
-        case forkLSN = "fork_lsn"
-        case lastTransaction = "last_transaction"
-    }
+    /// The databases that DROP DATABASE had begun to remove at the stop point.
+    package var invalidDatabases: [String]
+    /// The values of ``RecoveryServer/recordedParameters`` on the source at the stop point.
+    package var sourceParameters: [String: String]
 
     package var summary: String {
         let last = lastTransaction.map { "The last transaction ended at \($0.iso8601(separator: " "))." }
         return "Recovered to LSN \(forkLSN). \(last ?? "No transaction was replayed.")"
+            + invalidDatabases.map { " WARNING: \(Self.invalidMessage(database: $0))." }.joined()
+    }
+
+    static func invalidMessage(database name: String) -> String {
+        "database \(JSON.string(name).text()) is unusable, because DROP DATABASE had begun at the target"
     }
 }

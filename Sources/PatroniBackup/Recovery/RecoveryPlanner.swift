@@ -6,13 +6,6 @@ import PatroniSupport
 import PatroniWAL
 import SystemPackage
 
-struct TablespaceCreation: Sendable {
-    var lsn: LSN
-    var location: FilePath
-    /// The time of the first commit or abort after this record.
-    var nextTransaction: WallTime?
-}
-
 struct RecoveryPlanner {
     private let backups: [StanzaInfo.Backup]
     private let archive: ArchivedWAL
@@ -62,6 +55,23 @@ struct RecoveryPlanner {
             var plan = try await plan(to: target, before: point.lsn, along: try lineage(of: point.timeline))
             plan.notices.append("the restore point was created at \(point.time.iso8601(separator: " "))")
             return plan
+        case .transaction(let id, let isIncluded):
+            let lineage = try lineage(of: timeline ?? tree.timelines.last)
+            let commit = try await findCommit(of: id, along: lineage)
+            let range = try walRange(for: target, along: lineage) { [segmentSize] in
+                $0.endLSN(segmentSize) <= commit.lsn
+            }
+            let number = commit.lsn.rawValue / segmentSize
+            if let gap = range.gap, number > range.segments.upperBound { throw gapError(gap, target) }
+            var earlier = range
+            earlier.segments = range.segments.lowerBound...number
+            let last =
+                isIncluded
+                ? commit : try await lastEvent(in: earlier) { $0.transactionTime != nil && $0.lsn < commit.lsn }
+            var plan = plan(for: target, in: range, endingWith: last)
+            plan.notices.append(
+                "transaction \(id) committed at \(commit.transactionTime?.iso8601(separator: " ") ?? "")")
+            return plan
         case .latest:
             let lineage = try lineage(of: timeline ?? tree.timelines.last)
             let range = try walRange(for: target, along: lineage) { _ in true }
@@ -70,20 +80,17 @@ struct RecoveryPlanner {
         }
     }
 
-    /// Returns the tablespaces that were created after the plan's backup began, oldest first.
-    mutating func tablespacesCreated(after plan: RecoveryPlan) async throws(BackupError) -> [TablespaceCreation] {
+    /// Returns the locations of the tablespaces that were created after the plan's backup began.
+    mutating func tablespacesCreated(after plan: RecoveryPlan) async throws(BackupError) -> [FilePath] {
         let range = try walRange(for: plan.target, along: try lineage(of: plan.timeline)) {
             $0.label == plan.backupLabel
         }
-        var (creations, next): ([TablespaceCreation], WallTime?) = ([], nil)
+        var locations: [FilePath] = []
         _ = try await lastEvent(in: range) { event in
-            if case .tablespaceCreation(let path) = event.kind {
-                creations.append(TablespaceCreation(lsn: event.lsn, location: path, nextTransaction: next))
-            }
-            next = event.transactionTime ?? next
+            if case .tablespaceCreation(let path) = event.kind { locations.append(path) }
             return false
         }
-        return creations.reversed()
+        return locations
     }
 
     private mutating func plan(to time: ScheduledTime, along lineage: WALLineage) async throws(BackupError)
@@ -97,9 +104,16 @@ struct RecoveryPlanner {
             } else {
                 try walRange(for: target, along: lineage) { $0.stopTime <= time.time }
             }
-        let last = try await lastEvent(in: range) { $0.transactionTime != nil }?.transactionTime
-        if let last, last > time.time { return range.plan(for: target, stopPoint: target, isIncluded: true) }
-        let end = (last ?? range.backup.stopTime).iso8601(separator: " ")
+        let (last, next) = try await transactions(around: time.time, in: range)
+        if let next {
+            guard next.lsn >= range.backup.endLSN(segmentSize) else {
+                throw BackupError(
+                    "cannot recover to \(target): backup \(range.backup.label) finished less than a second later",
+                    hint: Self.listHint)
+            }
+            return plan(for: target, in: range, endingWith: last)
+        }
+        let end = (last?.transactionTime ?? range.backup.stopTime).iso8601(separator: " ")
         if let gap = range.gap { throw gapError(gap, target) }
         guard lineage.timeline != tree.timelines.last else {
             throw BackupError(
@@ -130,7 +144,7 @@ struct RecoveryPlanner {
         // PostgreSQL stops before an LSN only if a record follows it.
         let whole = try await planToEnd(of: range, for: target)
         if case .lsn(let last) = whole.stopPoint, last < lsn { return whole }
-        return range.plan(for: target, stopPoint: .lsn(lsn), isIncluded: false)
+        return plan(for: target, in: range, stoppingAt: lsn, isIncluded: false)
     }
 
     private mutating func planToEnd(of range: WALRange, for target: RestoreTarget) async throws(BackupError)
@@ -139,7 +153,43 @@ struct RecoveryPlanner {
         guard let last = try await lastEvent(in: range, where: { $0.kind == .lastRecord }) else {
             throw BackupError("cannot recover to \(target): the archived WAL contains no valid record")
         }
-        return range.plan(for: target, stopPoint: .lsn(last.lsn), isIncluded: true)
+        return plan(for: target, in: range, stoppingAt: last.lsn, isIncluded: true)
+    }
+
+    /// Stops directly after a transaction. A recovery to a time would continue up to the next commit, and so replay the
+    /// records of DROP DATABASE and DROP TABLESPACE, which take effect before their commit.
+    private func plan(for target: RestoreTarget, in range: WALRange, endingWith last: WALEvent?) -> RecoveryPlan {
+        let end = range.backup.endLSN(segmentSize)
+        guard let last, last.lsn >= end else { return plan(for: target, in: range, stoppingAt: end, isIncluded: false) }
+        return plan(for: target, in: range, stoppingAt: last.lsn, isIncluded: true)
+    }
+
+    /// Uses the newest backup without page errors from which the WAL is complete. The others become the fallbacks.
+    private func plan(for target: RestoreTarget, in range: WALRange, stoppingAt lsn: LSN, isIncluded: Bool)
+        -> RecoveryPlan
+    {
+        let lineage = range.lineage
+        var first = range.segments.lowerBound
+        while first > 0, archive.segments[lineage.segment(first - 1)] != nil { first -= 1 }
+        let older = backups(along: lineage).prefix { $0 != range.backup }.reversed()
+            .filter { lineage.number(of: $0.startSegment) >= first }
+        func plan(from backup: StanzaInfo.Backup) -> RecoveryPlan {
+            RecoveryPlan(
+                target: target, backupLabel: backup.label, backupTime: backup.stopTime, size: backup.databaseSize,
+                timeline: lineage.timeline, staysOnBackupTimeline: backup.startSegment.timeline == lineage.timeline,
+                stopPoint: .lsn(lsn), includesStopPoint: isIncluded,
+                notices: backup.hasPageErrors
+                    ? ["WARNING: backup \(backup.label) contains pages with invalid checksums"] : [])
+        }
+        let all = [range.backup] + older
+        let chosen = all.first { !$0.hasPageErrors } ?? range.backup
+        var best = plan(from: chosen)
+        if chosen != range.backup {
+            best.notices.append("the newer backup \(range.backup.label) contains pages with invalid checksums")
+        }
+        best.fallbacks = (all.filter { !$0.hasPageErrors } + all.filter(\.hasPageErrors)).filter { $0 != chosen }.map(
+            plan)
+        return best
     }
 
     private func gapError(_ gap: WALSegmentName, _ target: RestoreTarget) -> BackupError {
@@ -186,7 +236,7 @@ struct RecoveryPlanner {
                 for event in try await events(in: lineage.segment(number), along: lineage) where event.lsn >= fork {
                     switch event.kind {
                     case .promotion(let start): return start <= time
-                    case .transactionEnd(let end) where !isIsolated: return end <= time
+                    case .transactionEnd(let end, _) where !isIsolated: return end <= time
                     case .parameterChange(let walSenders): isIsolated = walSenders == 0
                     default: break
                     }
@@ -211,6 +261,18 @@ struct RecoveryPlanner {
         throw BackupError("could not find \(RestoreTarget.name(name)) in the archive")
     }
 
+    /// Returns the newest commit of this transaction or subtransaction. Each branch assigns the same IDs again.
+    private mutating func findCommit(of id: UInt32, along lineage: WALLineage) async throws(BackupError) -> WALEvent {
+        for segment in archive.segments.keys.filter(lineage.contains).sorted(by: { $0.description > $1.description }) {
+            for event in try await events(in: segment, along: lineage).reversed() {
+                if case .transactionEnd(_, let committed) = event.kind, committed.contains(id) { return event }
+            }
+        }
+        throw BackupError(
+            "could not find a commit of transaction \(id) in the archive of timeline \(lineage.timeline)",
+            hint: "If a restore has removed the transaction, specify its timeline with --timeline.")
+    }
+
     // MARK: WAL
 
     /// A backup and the consecutive archived segments from its start.
@@ -220,13 +282,13 @@ struct RecoveryPlanner {
         var segments: ClosedRange<UInt64>
         /// The missing segment that ends the range, if the archive has later segments.
         var gap: WALSegmentName?
+    }
 
-        func plan(for target: RestoreTarget, stopPoint: RestoreTarget, isIncluded: Bool) -> RecoveryPlan {
-            RecoveryPlan(
-                target: target, backupLabel: backup.label, backupTime: backup.stopTime, size: backup.databaseSize,
-                timeline: lineage.timeline, staysOnBackupTimeline: backup.startSegment.timeline == lineage.timeline,
-                stopPoint: stopPoint, includesStopPoint: isIncluded,
-                notices: backup.hasPageErrors ? ["WARNING: the backup contains pages with invalid checksums"] : [])
+    private func backups(along lineage: WALLineage) -> [StanzaInfo.Backup] {
+        backups.filter { backup in
+            let timeline = backup.stopSegment.timeline
+            let end = lineage.history.rows.first { $0.timeline == timeline }?.switchpoint
+            return timeline == lineage.timeline || end.map { backup.endLSN(segmentSize) <= $0 } ?? false
         }
     }
 
@@ -234,11 +296,7 @@ struct RecoveryPlanner {
     private func walRange(
         for target: RestoreTarget, along lineage: WALLineage, _ precedesTarget: (StanzaInfo.Backup) -> Bool
     ) throws(BackupError) -> WALRange {
-        let usable = backups.filter { backup in
-            let timeline = backup.stopSegment.timeline
-            let end = lineage.history.rows.first { $0.timeline == timeline }?.switchpoint
-            return timeline == lineage.timeline || end.map { backup.endLSN(segmentSize) <= $0 } ?? false
-        }
+        let usable = backups(along: lineage)
         guard let backup = usable.last(where: precedesTarget) else {
             let oldest = usable.first.map { "the oldest backup finished at \($0.stopTime.iso8601(separator: " "))" }
             throw BackupError(
@@ -255,6 +313,32 @@ struct RecoveryPlanner {
         let continues = archive.segments.keys.contains { lineage.number(of: $0) > next && lineage.contains($0) }
         return WALRange(
             backup: backup, lineage: lineage, segments: first...next - 1, gap: continues ? lineage.segment(next) : nil)
+    }
+
+    /// Returns the last transaction that ended at or before `time`, and the next one. It is a binary search, because
+    /// each segment has to be downloaded.
+    private mutating func transactions(around time: WallTime, in range: WALRange) async throws(BackupError)
+        -> (last: WALEvent?, next: WALEvent?)
+    {
+        var (low, high) = (range.segments.lowerBound, range.segments.upperBound + 1)
+        var (last, next): (WALEvent?, WALEvent?)
+        while low < high {
+            let middle = (low + high) / 2
+            var (number, found): (UInt64, [WALEvent]) = (middle, [])
+            while found.isEmpty, number < high {
+                found = try await events(in: range.lineage.segment(number), along: range.lineage)
+                    .filter { $0.transactionTime != nil }
+                number += 1
+            }
+            let earlier = found.prefix { $0.transactionTime ?? time <= time }
+            (last, next) = (earlier.last ?? last, found.dropFirst(earlier.count).first ?? next)
+            if earlier.isEmpty {
+                high = middle
+            } else {
+                low = earlier.count == found.count ? number : high
+            }
+        }
+        return (last, next)
     }
 
     private mutating func lastEvent(in range: WALRange, where matches: (WALEvent) -> Bool) async throws(BackupError)

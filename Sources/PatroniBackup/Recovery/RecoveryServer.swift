@@ -19,12 +19,13 @@ package struct RecoveryServer: Sendable {
     private var logFile: FilePath { workspace.path.appending("server.log") }
     private var hbaFile: FilePath { workspace.path.appending("pg_hba.conf") }
 
-    /// The parameters that PostgreSQL records in the control file and the WAL, keyed by pg_controldata's label. They
-    /// never exceed the source's values, because a replica that replays a higher value would stop.
+    /// The parameters that PostgreSQL records in the control file and the WAL, keyed by pg_controldata's label.
     package static let recordedParameters = [
         "wal_level setting": "wal_level", "max_connections setting": "max_connections",
         "max_prepared_xacts setting": "max_prepared_transactions",
         "max_locks_per_xact setting": "max_locks_per_transaction",
+        "max_worker_processes setting": "max_worker_processes",
+        "max_wal_senders setting": "max_wal_senders", "track_commit_timestamp setting": "track_commit_timestamp",
     ]
 
     private static let isolatingSettings = [
@@ -44,7 +45,7 @@ package struct RecoveryServer: Sendable {
 
     /// Starts the server, waits until it has ended recovery, and shuts it down cleanly. `onPoll` is called about five
     /// times a second while the server is recovering. If this throws, the server has been terminated.
-    package func recover(onPoll: () async throws(BackupError) -> Void) async throws(BackupError) {
+    package func recover(onPoll: () async -> Void) async throws(BackupError) {
         while true {
             let recorded = try await recordedSettings()
             let result = try await withIsolatedConfiguration(recorded) { () async throws(BackupError) in
@@ -55,14 +56,36 @@ package struct RecoveryServer: Sendable {
             // control file then contains the higher limit.
             let limit = "max_prepared_transactions"
             if try await recordedSettings()[limit] != recorded[limit] { continue }
-            let failure = await logTail().drop { !$0.contains("FATAL:") && !$0.contains("PANIC:") }
-                .prefix { !$0.hasPrefix("LOG:") }.prefix(4).joined(separator: " ")
-            throw BackupError("could not replay the WAL: \(failure.isEmpty ? "PostgreSQL exited" : failure)")
+            throw BackupError("could not replay the WAL: \(await loggedFailure() ?? "PostgreSQL exited")")
         }
     }
 
+    /// Starts a server that keeps running after this process has exited, unless one is running, and waits until it
+    /// accepts connections. `postgresql.auto.conf` must be empty.
+    func startDetached() async throws(BackupError) {
+        if await offPool({ readyPostmaster }) != nil { return }
+        try await workspace.terminateProcesses()
+        try await writeConfiguration(try await recordedSettings())
+        // The OOM killer must prefer this server to the live one.
+        try await workspace.shell(
+            #"log=$1; shift; : > "$log"; echo 1000 > /proc/self/oom_score_adj || :; setsid "$@" < /dev/null > "$log" 2>&1 &"#,
+            [logFile.string, workspace.binaries.path(.postgres)] + serverArguments)
+        let deadline = time.now + .seconds(600)
+        while await offPool({ readyPostmaster }) == nil {
+            if let failure = await loggedFailure() { throw BackupError("could not start PostgreSQL: \(failure)") }
+            if Task.isCancelled { throw .cancelled }
+            if time.now >= deadline { throw BackupError("PostgreSQL has not started", hint: "See \"\(logFile)\".") }
+            await time.sleep(until: time.now + .milliseconds(200))
+        }
+    }
+
+    private func loggedFailure() async -> String? {
+        let lines = await logTail().drop { !$0.contains("FATAL:") && !$0.contains("PANIC:") }
+        return lines.isEmpty ? nil : lines.prefix { !$0.hasPrefix("LOG:") }.prefix(4).joined(separator: " ")
+    }
+
     /// Returns whether the server ended recovery and shut down cleanly.
-    private func runPostmaster(_ onPoll: () async throws(BackupError) -> Void) async throws(BackupError) -> Bool {
+    private func runPostmaster(_ onPoll: () async -> Void) async throws(BackupError) -> Bool {
         let hasExited = ExitFlag()
         let arguments = [logFile.string, workspace.binaries.path(.postgres)] + serverArguments
         let server = Task { [workspace] in
@@ -74,7 +97,7 @@ package struct RecoveryServer: Sendable {
             while !hasExited.isSet {
                 if Task.isCancelled { throw .cancelled }
                 if !isStopping, let pid = await offPool({ readyPostmaster }) { isStopping = kill(pid, SIGINT) == 0 }
-                if !isStopping { try await onPoll() }
+                if !isStopping { await onPoll() }
                 await time.sleep(until: time.now + .milliseconds(200))
             }
         } catch {
@@ -135,14 +158,21 @@ package struct RecoveryServer: Sendable {
         ["-D", dataDirectory.string, workspace.serverMarker]
     }
 
-    private func recordedSettings() async throws(BackupError) -> [String: String] {
-        let reader = ControlDataReader(dataDirectory: dataDirectory, binaries: workspace.binaries, time: time)
+    /// Returns the values of ``recordedParameters`` in the control file of `directory`.
+    package func parameters(recordedIn directory: FilePath) async throws(BackupError) -> [String: String] {
+        let reader = ControlDataReader(dataDirectory: directory, binaries: workspace.binaries, time: time)
         var recorded: [String: String] = [:]
         do throws(ControlDataError) {
             for (label, value) in try await reader.pgControldataOutput(by: time.now + .seconds(60)) {
                 if let name = Self.recordedParameters[label] { recorded[name] = value }
             }
         } catch { throw Task.isCancelled ? .cancelled : BackupError("\(error)") }
+        return recorded
+    }
+
+    /// The limits never exceed the source's values, because a replica that replays a higher value would stop.
+    private func recordedSettings() async throws(BackupError) -> [String: String] {
+        var recorded = try await parameters(recordedIn: dataDirectory)
         // The locks of prepared transactions need the source's lock table. Otherwise a small server is enough.
         if recorded["max_prepared_transactions"] == "0", let limit = recorded["max_connections"].flatMap({ Int($0) }) {
             recorded["max_connections"] = String(min(limit, 20))
@@ -150,11 +180,8 @@ package struct RecoveryServer: Sendable {
         return recorded
     }
 
-    /// PostgreSQL always reads `postgresql.auto.conf` from the data directory, so that file is renamed during `body`.
-    private func withIsolatedConfiguration<Value>(
-        _ recorded: [String: String], _ body: () async throws(BackupError) -> Value
-    ) async throws(BackupError) -> Value {
-        var all = Self.isolatingSettings.merging(recorded) { $1 }
+    private func writeConfiguration(_ recorded: [String: String]) async throws(BackupError) {
+        var all = recorded.merging(Self.isolatingSettings) { $1 }
         (all["hba_file"], all["ident_file"]) = (hbaFile.string, "/dev/null")
         if await offPool({ [dataDirectory] in DataDirectoryVersion.read(dataDirectory) }) ?? 0 >= 18 {
             all["max_active_replication_origins"] = all["max_replication_slots"]
@@ -165,6 +192,13 @@ package struct RecoveryServer: Sendable {
         try await workspace.create()
         try await workspace.write("local all all trust\n", to: hbaFile)
         try await workspace.write(lines.joined(), to: workspace.serverConfigurationFile)
+    }
+
+    /// PostgreSQL always reads `postgresql.auto.conf` from the data directory, so that file is renamed during `body`.
+    private func withIsolatedConfiguration<Value>(
+        _ recorded: [String: String], _ body: () async throws(BackupError) -> Value
+    ) async throws(BackupError) -> Value {
+        try await writeConfiguration(recorded)
         let file = dataDirectory.appending("postgresql.auto.conf")
         let (rename, aside) = (#"if [ -e "$1" ]; then mv -- "$1" "$2"; fi"#, file.appendingSuffix(".isolated"))
         try await workspace.shell(rename, [file.string, aside.string])

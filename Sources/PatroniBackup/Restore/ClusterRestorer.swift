@@ -84,27 +84,16 @@ package final class ClusterRestorer {
         }
     }
 
-    /// Returns why the data directory cannot be replaced, or nil.
-    private func replacementObstacle(in layout: UpgradeLayout) async -> Finding? {
-        await offPool { () -> Finding? in
-            do throws(BackupError) { try RestoreWorkspace(layout).requireOwnedOrUnused() } catch {
-                return error.finding
-            }
-            return layout.blockers(version: nil).first
-        }
-    }
-
     // MARK: On the leader
 
     private func staging(_ plan: ClusterRestore, _ backup: MemberBackupSettings, in layout: UpgradeLayout)
         async throws(JobFailure) -> RestoreStaging
     {
-        guard let repository = PgBackRest(member: backup) else {
-            throw JobFailure("backups are not set up for this cluster. HINT: See backups.md.")
+        if let obstacle = await offPool({ RestoreWorkspace(layout).replacementObstacle }) {
+            throw JobFailure(obstacle.text)
         }
-        if let obstacle = await replacementObstacle(in: layout) { throw JobFailure(obstacle.text) }
         return RestoreStaging(
-            plan: plan, layout: layout, repository: repository, binaries: instance.binaries,
+            plan: plan, layout: layout, repository: PgBackRest(member: backup), binaries: instance.binaries,
             primary: connections.maintenanceConnectionString, time: time)
     }
 
@@ -123,12 +112,9 @@ package final class ClusterRestorer {
                     return steps.map { Finding(.ok, $0) } + notice
                 }
             } else {
-                let obstacle = try await baseBackupObstacle(in: await readLayout())
-                report.hasSpaceForBothClusters = obstacle == nil
-                report.addFinding(
-                    obstacle == nil ? .ok : .notice,
-                    obstacle.map { "will stay stopped after the restore: \($0.text)" }
-                        ?? "take a base backup of the restored primary, and keep the current data")
+                let decision = try await ReplicaSpace(for: plan.request, in: await readLayout())
+                report.hasSpaceForBothClusters = decision.obstacle == nil
+                report.findings.append(decision.finding)
             }
         } catch { report.addFinding(.blocking, error.explanation) }
         return report
@@ -188,7 +174,8 @@ package final class ClusterRestorer {
             let pending = try await runFileOperation { () throws(FileError) in
                 try FileReading.entryNames(in: layout.dataDirectory.appending("pg_wal/archive_status"))
             }
-            if let name = pending.filter({ $0.hasSuffix(".ready") }).min() {
+            // An undo must be possible without the repository. The kept data retains the WAL that is not archived.
+            if plan.request.target != nil, let name = pending.filter({ $0.hasSuffix(".ready") }).min() {
                 let hint = "HINT: Check the primary's log for errors from archive_command."
                 throw JobFailure("the primary could not archive WAL file \(name.dropLast(".ready".count)). \(hint)")
             }
@@ -206,11 +193,6 @@ package final class ClusterRestorer {
 
     // MARK: On a replica
 
-    private func baseBackupObstacle(in layout: UpgradeLayout) async throws(JobFailure) -> Finding? {
-        if let obstacle = await replacementObstacle(in: layout) { return obstacle }
-        return try await runFileOperation { () throws(FileError) in try StagedBaseBackup.spaceShortage(in: layout) }
-    }
-
     package func stageBaseBackup(of leader: Member, _ plan: ClusterRestore, deletion: OldDataDeletion)
         async throws(JobFailure) -> Bool
     {
@@ -221,12 +203,14 @@ package final class ClusterRestorer {
         }
         return try await exclusively { layout throws(JobFailure) in
             try await discard(in: layout)
-            if let obstacle = try await baseBackupObstacle(in: layout) {
+            let space = try await ReplicaSpace(for: last.request, in: layout)
+            if let obstacle = space.obstacle {
                 if deletion == .requestedByOperator { return false }
                 throw JobFailure(
                     "could not take a base backup of the restored primary while keeping the previous data: "
                         + obstacle.suggesting("run \"patronictl reinit\" to delete this member's previous data").text)
             }
+            if let redundant = space.dataToDelete { try await delete(redundant, layout) }
             try await createWorkspace(in: layout)
             let staged = layout.newClusterStagingDirectory
             do throws(JobFailure) {
@@ -290,6 +274,12 @@ package final class ClusterRestorer {
 
     package func recoverAfterAgentExit() async {
         do throws(JobFailure) { try await completeInterruptedActivation() } catch { log.error("\(error)") }
+        do throws(FileError) {
+            try await RewindTablespaces(dataDirectory: instance.settings.dataDirectory)
+                .recover(programName: FilePath(instance.binaries.path(.rewind)).fileName, time: time)
+        } catch {
+            instance.blockDataDirectory(because: "could not move the tablespaces back after pg_rewind: \(error)")
+        }
     }
 
     private func completeInterruptedActivation() async throws(JobFailure) {
@@ -376,23 +366,25 @@ package final class ClusterRestorer {
                 }
                 for previous in try await runFileOperation({ () throws(FileError) in try PreviousData.all(in: layout) })
                 {
-                    let name = instance.binaries.serverBinaryName
-                    if let obstacle = await offPool({ previous.usageObstacle(serverName: name) }) {
-                        throw JobFailure(obstacle)
-                    }
-                    // Without its control file, a partly deleted directory is never used for an undo.
-                    try await runFileOperation { () throws(FileError) in
-                        let control = previous.path.appending("global/pg_control")
-                        if FileReading.exists(control) { try DurableFile.remove(control) }
-                    }
-                    let files = recovery(in: previous.path, layout)
-                    try await runBackupOperation { () throws(BackupError) in try await files.removeOwnedDirectory() }
-                    log.warning("deleted the previous data in \"\(previous.path)\"")
+                    try await delete(previous, layout)
                     report.addFinding(.ok, "deleted \(previous.path)")
                 }
             }
         } catch { report.addFinding(.blocking, error.explanation) }
         return report
+    }
+
+    private func delete(_ previous: PreviousData, _ layout: UpgradeLayout) async throws(JobFailure) {
+        let name = instance.binaries.serverBinaryName
+        if let obstacle = await offPool({ previous.usageObstacle(serverName: name) }) { throw JobFailure(obstacle) }
+        // Without its control file, a partly deleted directory is never used for an undo.
+        try await runFileOperation { () throws(FileError) in
+            let control = previous.path.appending("global/pg_control")
+            if FileReading.exists(control) { try DurableFile.remove(control) }
+        }
+        let files = recovery(in: previous.path, layout)
+        try await runBackupOperation { () throws(BackupError) in try await files.removeOwnedDirectory() }
+        log.warning("deleted the previous data in \"\(previous.path)\"")
     }
 }
 

@@ -44,8 +44,27 @@ struct PreviousData: Sendable, Hashable {
         return layout.unusedSibling(infix + timeline.description).fileName
     }
 
+    func isNamed(after timeline: Timeline) -> Bool { path.fileName.hasSuffix(Self.infix + timeline.description) }
+
     var hasTablespaceFiles: Bool {
         ((try? StagedData.tablespaces(of: path)) ?? []).contains { FileReading.exists($0.path) }
+    }
+
+    /// A table file or directory that a program other than PostgreSQL has changed. Once a server has run on the
+    /// directory, such changes can no longer be detected.
+    var fileChangedSinceItWasKept: FilePath? {
+        guard let kept = FileReading.modificationTime(OwnershipMarker(of: path).path),
+            FileReading.modificationTime(path.appending("global/pg_control")) ?? kept <= kept
+        else { return nil }
+        func entries(_ directory: FilePath) -> [FilePath] {
+            ((try? FileReading.entryNames(in: directory)) ?? []).map { directory.appending($0) }
+        }
+        let tablespaces = ((try? StagedData.tablespaces(of: path)) ?? []).flatMap { entries($0.path) }
+        let databases = ([path.appending("base")] + tablespaces).flatMap(entries)
+        // The tolerance covers the clocks of different file servers.
+        return (databases + databases.flatMap(entries)).first {
+            FileReading.modificationTime($0) ?? kept > kept + .seconds(2)
+        }
     }
 
     var size: ByteCount {

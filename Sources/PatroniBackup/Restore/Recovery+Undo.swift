@@ -10,12 +10,12 @@ extension Recovery {
     /// Recovers the existing directory to the end of the timeline that `restore` abandoned, and promotes it to `minimum`
     /// or a later timeline, which is returned. The directory keeps all of its commits, even if this fails, and the
     /// method can be repeated on its own result.
-    func rollForward(to restore: ClusterRestore.Switch, minimum: Timeline, preloadLibraries: String)
+    func rollForward(to restore: ClusterRestore.Switch, minimum: Timeline)
         async throws(BackupError) -> Timeline
     {
         let wal = directory.appending("pg_wal")
         let (own, isComplete) = try await position(comparedWith: restore)
-        var server = server(preloadLibraries: preloadLibraries)
+        var server = server(librarySettings)
         server.settings["recovery_target_timeline"] = own.description
         // The archive can have a placeholder in place of the history file of an undo that was not committed.
         let history = HistoryFile.path(of: own, in: wal).fileName

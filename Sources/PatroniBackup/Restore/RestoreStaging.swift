@@ -11,7 +11,8 @@ import SystemPackage
 struct RestoreStaging: Sendable {
     let plan: ClusterRestore
     let layout: UpgradeLayout
-    let repository: PgBackRest
+    /// Nil if backups are not set up, which prevents only a restore from a backup.
+    let repository: PgBackRest?
     let binaries: PostgresBinaries
     /// A superuser connection to this member's primary.
     let primary: ConnectionString
@@ -19,19 +20,32 @@ struct RestoreStaging: Sendable {
 
     private func recovery(in directory: FilePath) -> Recovery {
         Recovery(
-            repository: repository, binaries: binaries, directory: directory, liveDataDirectory: layout.dataDirectory,
-            time: time)
+            repository: repository ?? PgBackRest(stanza: "", configurationFile: nil), binaries: binaries,
+            directory: directory, liveDataDirectory: layout.dataDirectory, time: time)
+    }
+
+    private func planRecovery(to target: RestoreTarget) async throws(BackupError) -> RecoveryPlan {
+        try await requireArchiving()
+        return try await recovery(in: layout.newClusterStagingDirectory)
+            .plan(to: target, timeline: plan.timelineOfTarget, backup: plan.request.backup, primary: primary)
+    }
+
+    private func isRepositoryReadable() async -> Bool {
+        guard var repository else { return false }
+        repository.environment = PgBackRest.failFastEnvironment
+        return (try? await repository.info())?.currentDatabase != nil
     }
 
     /// Returns the steps that ``stage(on:progress:)`` would take, or throws the reason why it would fail.
     func describe() async throws(BackupError) -> [String] {
-        _ = try await requireArchivingAndReadPreloadLibraries()
-        guard let target = plan.request.target else {
-            let (restore, previous) = try await undoSource()
-            return ["use \"\(previous.path)\", with all commits until \(restore.time.iso8601(separator: " "))"]
-        }
-        return try await recovery(in: layout.newClusterStagingDirectory)
-            .plan(to: target, timeline: plan.timelineOfTarget, primary: primary).summary
+        if let target = plan.request.target { return try await planRecovery(to: target).summary }
+        let (restore, previous) = try await undoSource()
+        let step = "use \"\(previous.path)\", with all commits until \(restore.time.iso8601(separator: " "))"
+        if await isRepositoryReadable() { return [step] }
+        return [
+            step,
+            "WARNING: the repository is unavailable, so the latest commits will be only in the data that the undo keeps",
+        ]
     }
 
     /// Returns a notice if the live data, or the data that an undo would use, has unlogged relations.
@@ -65,21 +79,22 @@ struct RestoreStaging: Sendable {
     func stage(on timeline: Timeline, progress: @escaping @Sendable (String) -> Void) async throws(BackupError)
         -> (data: StagedData, summary: String)
     {
-        let libraries = try await requireArchivingAndReadPreloadLibraries()
+        let libraries = try await readLibrarySettings()
         guard let target = plan.request.target else {
             let (restore, previous) = try await undoSource()
-            let new = try await recovery(in: previous.path)
-                .rollForward(to: restore, minimum: timeline, preloadLibraries: libraries)
+            var recovery = recovery(in: previous.path)
+            (recovery.librarySettings, recovery.usesRepository) = (libraries, await isRepositoryReadable())
+            let new = try await recovery.rollForward(to: restore, minimum: timeline)
             let summary = "Recovered to the end of timeline \(restore.previousTimeline)."
             return (
                 StagedData(timeline: new, directory: previous.path.fileName),
                 summary + (try await disableSubscriptions(in: previous.path))
             )
         }
-        let recovery = recovery(in: layout.newClusterStagingDirectory)
-        let steps = try await recovery.plan(to: target, timeline: plan.timelineOfTarget, primary: primary)
+        var recovery = recovery(in: layout.newClusterStagingDirectory)
+        recovery.librarySettings = libraries
         let result = try await recovery.run(
-            steps, preloadLibraries: libraries, minimumTimeline: timeline, progress: progress)
+            try await planRecovery(to: target), minimumTimeline: timeline, progress: progress)
         return (
             StagedData(timeline: result.timeline, directory: recovery.directory.fileName),
             result.summary + (try await disableSubscriptions(in: recovery.directory))
@@ -117,31 +132,45 @@ struct RestoreStaging: Sendable {
         do throws(FileError) {
             try await offPool { () throws(FileError) in try StagedData.requireTablespaceFiles(of: previous.path) }
         } catch { throw BackupError("the previous data in \"\(previous.path)\" is incomplete: \(error)", hint: hint) }
+        if let file = await offPool({ previous.fileChangedSinceItWasKept }) {
+            throw BackupError(
+                "the previous data in \"\(previous.path)\" is damaged: \"\(file)\" has changed since the restore",
+                hint: hint)
+        }
         return (restore, previous)
     }
 
-    /// The switch requires that the primary's last WAL is archived. Checking this early avoids needless downtime.
-    private func requireArchivingAndReadPreloadLibraries() async throws(BackupError) -> String {
-        let (settings, flush): (SQLRow?, ArchiveFlush?)
+    private func readLibrarySettings() async throws(BackupError) -> [String: String] {
+        var settings: [String: String] = [:]
+        for name in Recovery.libraryParameters { settings[name] = try await setting(name) }
+        return settings
+    }
+
+    private func setting(_ name: String) async throws(BackupError) -> String? {
         do throws(SQLError) {
-            settings = try await SQLConnection.queryOnce(
-                primary,
-                """
-                SELECT pg_catalog.current_setting('archive_mode') <> 'off' AS is_archiving,
-                    pg_catalog.current_setting('shared_preload_libraries') AS libraries
-                """, by: time.now + .seconds(30), time: time
-            ).first
-            flush = try await ArchiveFlush(on: primary, time: time)
+            return try await SQLConnection.queryOnce(primary, "SHOW \(name)", by: time.now + .seconds(30), time: time)
+                .first?[0]
         } catch { throw BackupError("could not query the primary: \(error)") }
-        guard settings?.bool("is_archiving") == true else {
+    }
+
+    /// The switch requires that the primary's last WAL is archived. Checking this early avoids needless downtime.
+    private func requireArchiving() async throws(BackupError) {
+        guard let repository else {
+            throw BackupError("backups are not set up for this cluster", hint: "See backups.md.")
+        }
+        guard try await setting("archive_mode") != "off" else {
             throw BackupError(
                 "archive_mode is off on the primary", hint: "Enable WAL archiving, and restart PostgreSQL.")
         }
+        let flush: ArchiveFlush?
+        do throws(SQLError) { flush = try await ArchiveFlush(on: primary, time: time) } catch {
+            throw BackupError("could not query the primary: \(error)")
+        }
         guard var flush else { throw BackupError("this member is not running as the primary") }
-        if let database = try await repository.info().currentDatabase {
+        // The planning reports a repository that is unreadable, and continues with the next one.
+        if let database = try? await repository.info().currentDatabase {
             try await flush.verify(in: repository, database)
         }
         if let failure = flush.failure { throw failure }
-        return settings?["libraries"] ?? ""
     }
 }

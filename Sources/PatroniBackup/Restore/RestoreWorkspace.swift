@@ -1,5 +1,6 @@
 // Creates and removes `DATA_DIR.restore`, whose marker also permits the deletion of the staged data. All functions block.
 
+import PatroniClusterModel
 import PatroniMajorUpgrade
 import PatroniPlatform
 import PatroniPostgres
@@ -22,6 +23,12 @@ struct RestoreWorkspace: Sendable {
         for location in (try? layout.externalDirectories(.tablespace)) ?? [] {
             try OwnershipMarker(of: location.appending(staged.fileName)).requireOwnedOrUnused()
         }
+    }
+
+    /// Why the data directory cannot be replaced, or nil.
+    var replacementObstacle: Finding? {
+        do throws(BackupError) { try requireOwnedOrUnused() } catch { return error.finding }
+        return layout.blockers(version: nil).first
     }
 
     func create() throws(BackupError) {

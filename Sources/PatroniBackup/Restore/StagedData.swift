@@ -55,9 +55,20 @@ struct StagedData: Sendable, Hashable, Codable {
         try Self.requireTablespaceFiles(of: staged)
         try MemberConfiguration(server: server, layout: layout).copyAuxiliaryFiles(to: staged)
         for name in Self.staleFiles { try DurableFile.remove(staged.appending(name)) }
+        try suspendSlots(of: staged, replacing: layout.dataDirectory)
         try FileOwnership.setMode(try FileOwnership.of(layout.dataDirectory)?.mode ?? 0o700, of: staged)
         walDirectory = try ExternalWALDirectory(layout).copyOldWALToWorkspace()?.string
         try write(in: layout)
+    }
+
+    /// In an undo, `staged` still has its slots. If the live data has a slot of the same name, its consumer has
+    /// followed the other branch and cannot continue.
+    private func suspendSlots(of staged: FilePath, replacing live: FilePath) throws(FileError) {
+        for name in try FileReading.entryNames(in: live.appending("pg_replslot")) {
+            try FileTree.remove(staged.appending("pg_replslot").appending(name))
+        }
+        try DurableFile.syncDirectory(staged.appending("pg_replslot"))
+        try SuspendedSlots(dataDirectory: staged).suspendAll()
     }
 
     /// Throws if a tablespace of `data` has lost its files, because PostgreSQL would start without them.

@@ -36,6 +36,22 @@ package struct TimelineHistory: Sendable, Hashable, Codable {
     /// The timeline the cluster is on now (DCS-041).
     package var current: Timeline { rows.last.map(\.timeline.next) ?? Timeline(1) }
 
+    /// The history as a recovery follows it. If a recovery stops before it reaches its target timeline, PostgreSQL still
+    /// lists that timeline as the parent. The later row then takes precedence over the rows with a higher switchpoint.
+    package var withoutUnreachedTimelines: TimelineHistory {
+        var reached: [Row] = []
+        for var row in rows {
+            while let last = reached.last, last.switchpoint > row.switchpoint {
+                row.timeline = reached.removeLast().timeline
+            }
+            reached.append(row)
+        }
+        return TimelineHistory(rows: reached)
+    }
+
+    /// The contents of a PostgreSQL history file with these rows.
+    package var historyFileText: String { rows.map { "\($0.timeline)\t\($0.switchpoint)\t\($0.reason)\n" }.joined() }
+
     /// Adds a placeholder row if timeline IDs were skipped. Readers of the `history` key compute the current timeline
     /// as the last row's timeline plus one, so a gap would give the wrong result.
     package mutating func addPlaceholderForSkippedTimelines(before timeline: Timeline) {

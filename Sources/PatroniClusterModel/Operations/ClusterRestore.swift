@@ -8,11 +8,13 @@ package struct RestoreRequest: Sendable, Hashable, Codable, CustomStringConverti
     package var target: RestoreTarget?
     /// The timeline that contains the target, or nil to derive it from the target.
     package var timeline: Timeline?
+    /// The label of the only backup to use, or nil to choose one.
+    package var backup: String?
 
-    private enum CodingKeys: String, CodingKey { case target, timeline }
+    private enum CodingKeys: String, CodingKey { case target, timeline, backup }
 
-    package init(to target: RestoreTarget, on timeline: Timeline? = nil) {
-        (self.target, self.timeline) = (target, timeline)
+    package init(to target: RestoreTarget, on timeline: Timeline? = nil, from backup: String? = nil) {
+        (self.target, self.timeline, self.backup) = (target, timeline, backup)
     }
 
     package init(undoing last: ClusterRestore.Switch) { timeline = last.previousTimeline }

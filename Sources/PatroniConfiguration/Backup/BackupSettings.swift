@@ -19,6 +19,12 @@ package struct BackupSettings: Sendable, Hashable {
     package var keepDays = 14
     /// The age at which the latest backup is reported as overdue.
     package var maximumAgeHours = 30
+    /// The time between scheduled restore tests in days. Zero disables them.
+    package var verifyEveryDays = 0
+
+    /// The key of the dynamic configuration that identifies the cluster as the owner of its stanza. It is outside the
+    /// `backup` section, so that it remains when backups are turned off.
+    package static let ownerKey = "backup_owner"
 
     package init(repository: BackupRepository?, stanza: String) {
         (self.repository, self.stanza) = (repository, stanza)
@@ -38,8 +44,11 @@ package struct BackupSettings: Sendable, Hashable {
         hour = reader.integer("backup.hour") ?? hour
         fullEveryDays = reader.integer("backup.full_every_days") ?? fullEveryDays
         keepDays = reader.integer("backup.keep_days") ?? keepDays
+        verifyEveryDays = reader.integer("backup.verify_every_days") ?? verifyEveryDays
         maximumAgeHours = reader.integer("backup.max_age_hours") ?? (intervalHours == 0 ? 24 : intervalHours) + 6
     }
+
+    package static func makeOwnerID() -> String { "cluster-" + String(SystemInfo.randomNumber, radix: 16) }
 
     /// Returns the cluster name. Each Citus group is a separate database, so it gets its own stanza.
     package static func defaultStanza(for cluster: ClusterID) -> String {
@@ -109,6 +118,8 @@ package struct BackupCredentials: Sendable, Hashable {
 package struct MemberBackupSettings: Sendable, Hashable {
     /// Nil if backups are not set up, or if the dynamic configuration's `backup` section is invalid.
     package var shared: BackupSettings?
+    /// See ``BackupSettings/ownerKey``.
+    package var ownerID: String?
     package var credentials = BackupCredentials()
     /// The directory for pgBackRest's configuration and lock files. It is outside the data directory, so that the
     /// credentials are not copied into backups.
@@ -119,6 +130,7 @@ package struct MemberBackupSettings: Sendable, Hashable {
     init(local: JSONObject, dynamic: JSONObject, cluster: ClusterID, dataDirectory: FilePath) {
         self.init(dataDirectory: dataDirectory)
         shared = try? BackupSettings(dynamic: dynamic, cluster: cluster)
+        ownerID = dynamic[BackupSettings.ownerKey]?.string
         credentials = BackupCredentials(local: local)
         if let path = SettingsReader(local).path("backup.work_dir") {
             workDirectory = dataDirectory.parent.pushing(path).lexicallyNormalized()

@@ -60,14 +60,6 @@ package struct RotationRecord: Sendable, Equatable {
 
     private static let fingerprintedAccounts = ["restapi", "superuser", "replication"]
 
-    /// Returns `values` with the record of the dynamic configuration that they replace. Without the record, a node that
-    /// has missed a rotation could be promoted.
-    package static func preserved(in values: JSONObject, replacing old: JSONObject?) -> JSONObject {
-        var values = values
-        if let record = old?[key] { values[key] = record }
-        return values
-    }
-
     /// Returns the fingerprint of the first certificate in a PEM file.
     package static func fingerprint(ofCA pem: String) -> String {
         let first = pem.firstRange(of: "-----END").map { pem[..<$0.lowerBound] } ?? pem[...]

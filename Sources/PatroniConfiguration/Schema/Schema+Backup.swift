@@ -42,6 +42,8 @@ extension Schema {
             "keep_days", .integer(1...36500), 14,
             "Recovery window in days. Backups and WAL expire when no recovery within the window needs them."),
         backupSetting(
+            "verify_every_days", .integer(0...3650), 0, "Days between scheduled restore tests. 0 disables them."),
+        backupSetting(
             "max_age_hours", .integer(1...87600), nil,
             """
             Age in hours at which the latest backup is reported as overdue. Defaults to backup.interval_hours plus 6, \

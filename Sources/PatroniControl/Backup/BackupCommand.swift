@@ -58,6 +58,9 @@ struct BackupListCommand: ControlCommand {
             do throws(BackupError) {
                 let catalog = try await client.list()
                 if let firstError { session.terminal.printError("WARNING: \(firstError)") }
+                for error in catalog["errors"]?.array ?? [] {
+                    session.terminal.printError("WARNING: \(error.string ?? "")")
+                }
                 let title = "Stanza \(settings.stanza)" + (settings.repository.map { " in \($0)" } ?? "")
                 let table = Self.table(catalog)
                 let text =
@@ -77,14 +80,17 @@ struct BackupListCommand: ControlCommand {
                 backup["label"] ?? "", backup["type"] ?? "", .string(time(backup["finished"])),
                 backup["timeline"] ?? "",
                 size(backup["database_bytes"]), size(backup["stored_bytes"]), backup["status"] ?? "",
-            ]
+            ] + (backup["repository"].map { [$0] } ?? [])
         }
-        return OutputTable(columns: ["Backup", "Type", "Finished", "TL", "Database", "Stored", "Status"], rows: rows)
+        let columns = ["Backup", "Type", "Finished", "TL", "Database", "Stored", "Status", "Repository"]
+        return OutputTable(columns: Array(columns.prefix(rows.first?.count ?? 7)), rows: rows)
     }
 
     static func ranges(_ catalog: JSON) -> String {
         let lines = (catalog["recoverable"]?.array ?? []).map { range -> String in
-            let line = "Recoverable from \(time(range["from"])) to \(time(range["to"]))\n"
+            let line =
+                "Recoverable from \(time(range["from"])) to \(time(range["to"]))"
+                + (range["repository"]?.int.map { " in repo\($0)" } ?? "") + "\n"
             return line + (range["missing_segment"]?.string.map { "Gap: WAL segment \($0) is missing\n" } ?? "")
         }
         return lines.isEmpty

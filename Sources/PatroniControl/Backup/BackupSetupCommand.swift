@@ -32,6 +32,9 @@ struct BackupSetupCommand: ControlCommand {
     @Option(help: "Hour of the day (UTC) at which a backup starts (default: 1)") var hour: Int?
     @Option(help: "Days between full backups (default: 7)") var fullEveryDays: Int?
     @Option(help: "Recovery window in days (default: 14)") var keepDays: Int?
+    @Option(help: "Days between restore tests, or 0 for none (default: 0)") var verifyEveryDays: Int?
+    @Flag(help: "Use the stanza even if it belongs to another cluster. That cluster must have stopped archiving")
+    var takeOver = false
     @OptionGroup var force: ForceOption
 
     func validate() throws {
@@ -50,7 +53,9 @@ struct BackupSetupCommand: ControlCommand {
         }
         let leader = try view.leaderForBackup()
         try Self.requireAllMembers(view)
-        let checks = try await Self.check(section, on: view, session)
+        let storedID = view.cluster.configuration?.values[BackupSettings.ownerKey]?.string
+        let proposal = StanzaProposal(section, ownerID: storedID ?? BackupSettings.makeOwnerID(), takesOver: takeOver)
+        let checks = try await Self.check(proposal, on: view, session)
         let needsRestart = checks.values.contains { !$0.isArchiveModeOn }
         if needsRestart, settings.repository == nil {
             throw .failed(
@@ -63,15 +68,16 @@ struct BackupSetupCommand: ControlCommand {
         let isNew = checks[leader.name]?.stanzaIdentity == nil
         if !isNew { try Self.requireSameStanza(checks, in: view, settings) }
         session.terminal.printLine(Self.plan(settings, view, createsStanza: isNew, restarts: needsRestart))
+        if takeOver, !isNew {
+            session.terminal.printLine(
+                "WARNING: If the stanza's previous owner is still running, it stops archiving WAL within five minutes.")
+        }
         if !force.isForced { try await session.terminal.requireConfirmation("Proceed?", else: "Aborting backup setup") }
 
-        if isNew {
-            let client = try session.backupClient(of: leader)
-            try await ControlError.converting { () async throws(BackupError) in try await client.createStanza(section) }
-            try Self.requireSameStanza(try await Self.check(section, on: view, session), in: view, settings)
-            session.terminal.printLine("Created stanza \"\(settings.stanza)\". All members can access it.")
+        if isNew || settings.repository != nil {
+            try await Self.claim(proposal, settings, isNew: isNew, in: view, session)
         }
-        try await Self.store(section, in: view, session)
+        try await Self.store(proposal, in: view, session)
         if needsRestart {
             try await RollingRestart(scope: view.scope, group: view.groupSelection.group, selection: .pending)
                 .run(session, skipsPrompt: true)
@@ -93,7 +99,7 @@ struct BackupSetupCommand: ControlCommand {
         if current.isEmpty, repo == nil, stanza != nil { section["interval_hours"] = 0 }
         let numbers = [
             ("interval_hours", intervalHours), ("hour", hour), ("full_every_days", fullEveryDays),
-            ("keep_days", keepDays),
+            ("keep_days", keepDays), ("verify_every_days", verifyEveryDays),
         ]
         for case (let name, let number?) in numbers { section[name] = .int(Int64(number)) }
         return section
@@ -111,13 +117,13 @@ struct BackupSetupCommand: ControlCommand {
     }
 
     private static func check(
-        _ section: JSONObject, on view: ClusterView, _ session: ControlSession
+        _ proposal: StanzaProposal, on view: ClusterView, _ session: ControlSession
     ) async throws(ControlError) -> [MemberName: MemberBackupCheck] {
         let results = await view.cluster.members.queryAll { member in
             await Result.of { () async throws(ControlError) in
                 let client = try session.backupClient(of: member)
                 return try await ControlError.converting { () async throws(BackupError) in
-                    try await client.check(section)
+                    try await client.check(proposal)
                 }
             }
         }
@@ -138,7 +144,7 @@ struct BackupSetupCommand: ControlCommand {
             """
             the repository is not shared: \(others.joinedAsList("and")) cannot access the stanza "\(settings.stanza)" \
             of \(leader)
-            HINT: Mount the same volume on every node, or use S3. The cluster's configuration was not changed.
+            HINT: Mount the same volume on every node, or use S3. The backup settings were not changed.
             """)
     }
 
@@ -162,31 +168,52 @@ struct BackupSetupCommand: ControlCommand {
                 backup every \(settings.fullEveryDays) days
                 """)
         }
+        if settings.verifyEveryDays > 0 { steps.append("test a restore every \(settings.verifyEveryDays) days") }
         if settings.repository != nil {
             steps.append("delete backups and WAL that no recovery within the last \(settings.keepDays) days needs")
         }
         return "Backup plan for cluster \"\(view.scope)\":" + steps.map { "\n  - \($0)" }.joined()
     }
 
-    /// Writes the section to the DCS, and waits until the leader has applied it.
-    private static func store(_ section: JSONObject, in view: ClusterView, _ session: ControlSession)
+    /// The ID is stored first, so that an interrupted command is repeated with the same ID.
+    private static func claim(
+        _ proposal: StanzaProposal, _ settings: BackupSettings, isNew: Bool, in view: ClusterView,
+        _ session: ControlSession
+    ) async throws(ControlError) {
+        if settings.repository != nil {
+            try await write(JSON(proposal.ownerID), at: BackupSettings.ownerKey, in: view, session)
+        }
+        let client = try session.backupClient(of: try view.leaderForBackup())
+        try await ControlError.converting { () async throws(BackupError) in try await client.createStanza(proposal) }
+        guard isNew else { return }
+        try requireSameStanza(try await check(proposal, on: view, session), in: view, settings)
+        session.terminal.printLine("Created stanza \"\(settings.stanza)\". All members can access it.")
+    }
+
+    /// Sets one key of the dynamic configuration, unless it has changed since `view` was read.
+    private static func write(_ value: JSON, at key: String, in view: ClusterView, _ session: ControlSession)
         async throws(ControlError)
     {
-        let current = try await session.refresh(view)
-        guard var values = current.cluster.configuration?.values,
-            values["backup"] == view.cluster.configuration?.values["backup"]
-        else { throw .failed("the backup settings were changed concurrently\nHINT: Run the command again.") }
-        if values["backup"] != .object(section) {
-            values["backup"] = .object(section)
-            let dcs = try session.dcsClient(scope: view.scope, group: view.groupSelection.group)
-            try session.requireSuccessfulDCSWrite(
-                await dcs.writeConfiguration(
-                    values, ifVersion: current.cluster.configuration?.version, by: session.deadline()))
+        let current = try await session.refresh(view).cluster.configuration
+        guard var values = current?.values, values[key] == view.cluster.configuration?.values[key] else {
+            throw .failed("the backup settings were changed concurrently\nHINT: Run the command again.")
         }
-        let leader = try current.leaderForBackup()
+        if values[key] == value { return }
+        values[key] = value
+        let dcs = try session.dcsClient(scope: view.scope, group: view.groupSelection.group)
+        try session.requireSuccessfulDCSWrite(
+            await dcs.writeConfiguration(values, ifVersion: current?.version, by: session.deadline()))
+    }
+
+    /// Writes the section to the DCS, and waits until the leader has applied it.
+    private static func store(_ proposal: StanzaProposal, in view: ClusterView, _ session: ControlSession)
+        async throws(ControlError)
+    {
+        try await write(.object(proposal.section), at: "backup", in: view, session)
+        let leader = try await session.refresh(view).leaderForBackup()
         let client = try session.backupClient(of: leader)
         let deadline = session.deadline(view.settings.ttl + view.settings.loopWait)
-        while (try? await client.check(section))?.isApplied != true {
+        while (try? await client.check(proposal))?.isApplied != true {
             guard session.time.now < deadline else {
                 throw .failed("\(leader.name) has not applied the backup settings\nHINT: Check the log of its agent.")
             }

@@ -160,7 +160,7 @@ struct EditConfigCommand: ControlCommand {
         var values = values
         if let replace {
             let new = try ConfigurationEdit.merge(Self.readFileOrStandardInput(replace), source: replace, into: [:])
-            values = RotationRecord.preserved(in: new, replacing: values)
+            values = DynamicSettings.preservingRecords(in: new, replacing: values)
         }
         if let apply {
             values = try ConfigurationEdit.merge(Self.readFileOrStandardInput(apply), source: apply, into: values)

@@ -12,10 +12,10 @@ extension ReplacementPrecheck {
         if lacksSpaceOnAllReplicas {
             clusterReport.addFinding(
                 .blocking, "no replica can keep its current data next to the restored data",
-                hint: """
-                    Fix the problem on one replica. "patronictl restore --list-previous" shows the data that earlier \
-                    restores have kept.
-                    """)
+                hint: "Fix the problem on one replica. "
+                    + (request.target == nil
+                        ? "Do not delete the leader's previous data, because the undo needs it."
+                        : "\"patronictl restore --list-previous\" shows the data that earlier restores have kept."))
         }
         if let last = cluster.currentRestore?.switches.last, last.request == request {
             clusterReport.addFinding(
@@ -34,8 +34,8 @@ extension ReplacementPrecheck {
         clusterReport.addFinding(
             .notice, "the consumers of these replication slots cannot follow the restore: \(Set(others).listText)",
             hint: """
-                Stop each standby cluster first, or it will try to rewind its data. Afterwards, re-create it and \
-                resynchronize each subscriber.
+                Stop each standby cluster first, or it will try to rewind its data. Afterwards, re-create it. \
+                Resynchronize each subscriber, and create its slot again.
                 """)
     }
 }

@@ -22,9 +22,17 @@ struct RestoreCommand: ControlCommand {
     @OptionGroup var force: ForceOption
     @Option(
         help: ArgumentHelp(
-            "A time such as \"2026-12-17 03:14:00+01:00\", an LSN, the name of a restore point, or \"latest\"",
-            valueName: "target"))
+            """
+            A time such as "2026-12-17 03:14:00 CET" or "10 minutes ago", an LSN, xid:ID, the name of a restore point, \
+            or "latest"
+            """, valueName: "target"))
     var to: String?
+    @Option(
+        help: ArgumentHelp("Like --to, but without the commit at that time or of that transaction", valueName: "target")
+    )
+    var before: String?
+    @Option(help: ArgumentHelp("Use only this backup, as shown by \"backup list\"", valueName: "label")) var backup:
+        String?
     @Flag(help: "Return to the data from before the last restore") var undo = false
     @Option(help: "The timeline that contains the target. With --undo, the timeline to whose end the cluster returns")
     var timeline: UInt32?
@@ -36,36 +44,56 @@ struct RestoreCommand: ControlCommand {
             the cluster. The default target is "latest". Exits with status 1 on failure
             """)
     var verify = false
+    @Flag(
+        help:
+            "Like --verify, but keep the result running, isolated from the cluster. Without a target, start the existing copy"
+    )
+    var copy = false
+    @Flag(help: "Stop and delete the copy") var deleteCopy = false
     @Flag(name: .customLong("continue"), help: "Monitor the restore in progress") var resumes = false
     @Flag(help: "Cancel the restore. Not possible after the switch to the restored data") var abort = false
     @Flag(help: "List the previous data that the members have kept") var listPrevious = false
     @Flag(help: "Delete the previous data. The restores can then no longer be undone") var deletePrevious = false
-    @Option(help: "With --verify, --list-previous or --delete-previous: only this member") var member: String?
+    @Option(help: "With --verify, --copy, --delete-copy, --list-previous or --delete-previous: only this member")
+    var member: String?
+
+    private var hasTarget: Bool { to != nil || before != nil }
+    private var usesOneMember: Bool { verify || copy }
 
     func validate() throws {
-        guard [to != nil || verify, undo, resumes, abort, listPrevious, deletePrevious].count(where: \.self) == 1 else {
+        let modes = [hasTarget || usesOneMember, deleteCopy, undo, resumes, abort, listPrevious, deletePrevious]
+        guard modes.count(where: \.self) == 1, to == nil || before == nil, !(verify && copy) else {
             throw ValidationError(
-                "specify exactly one of --to, --verify, --undo, --continue, --abort, --list-previous and --delete-previous"
-            )
+                """
+                specify exactly one of --to, --before, --verify, --copy, --delete-copy, --undo, --continue, --abort, \
+                --list-previous and --delete-previous
+                """)
         }
-        if check, verify { throw ValidationError("--check cannot be used with --verify") }
-        if check || timeline != nil, to == nil, !undo, !verify {
+        if check, usesOneMember { throw ValidationError("--check cannot be used with --verify or --copy") }
+        if check || timeline != nil, !hasTarget, !undo, !usesOneMember {
             throw ValidationError("--check and --timeline require --to or --undo")
         }
+        if backup != nil, !hasTarget, !usesOneMember {
+            throw ValidationError("--backup requires a target, --verify or --copy")
+        }
         if timeline == 0 { throw ValidationError("invalid timeline 0: expected a positive number") }
-        if member != nil, !verify, !listPrevious, !deletePrevious {
-            throw ValidationError("--member requires --verify, --list-previous or --delete-previous")
+        if member != nil, !usesOneMember, !deleteCopy, !listPrevious, !deletePrevious {
+            throw ValidationError(
+                "--member requires --verify, --copy, --delete-copy, --list-previous or --delete-previous")
         }
     }
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        let input = try parseTarget(session)
+        let (input, onTimeline) = (try await parseTarget(session), timeline.map { Timeline($0) })
         let view = try await session.readCluster(
             scope: try session.resolveScope(clusterName), group: session.resolveCitusGroup(group))
-        if verify {
-            if let notice = input?.zoneNotice { session.terminal.printLine(notice) }
+        if usesOneMember || deleteCopy {
+            if let notice = input?.notice { session.terminal.printLine(notice) }
+            let request = RestoreRequest(to: input?.target ?? .latest, on: onTimeline, from: backup)
             let verification = RestoreVerification(
-                target: input?.target ?? .latest, timeline: timeline.map { Timeline($0) }, memberName: member)
+                request: hasTarget || timeline != nil || backup != nil ? request : nil, keepsCopy: copy,
+                memberName: member)
+            if deleteCopy { return try await verification.deleteCopies(in: view, skipsPrompt: force.isForced, session) }
             return try await verification.run(in: view, session)
         }
         if listPrevious || deletePrevious {
@@ -82,17 +110,16 @@ struct RestoreCommand: ControlCommand {
             guard let last else { throw .failed("there is no restore to continue") }
             return try await monitor.printProgressUntilFinished(last)
         }
-        let onTimeline = timeline.map { Timeline($0) }
         if let last, last.isInProgress, !check, last.request.target == input?.target,
             onTimeline == nil || onTimeline == last.request.timeline
         {
             return try await monitor.printProgressUntilFinished(last)
         }
         let request =
-            if let input { RestoreRequest(to: input.target, on: onTimeline) } else {
+            if let input { RestoreRequest(to: input.target, on: onTimeline, from: backup) } else {
                 try Self.undoRequest(toEndOf: onTimeline, after: last)
             }
-        if let notice = input?.zoneNotice { session.terminal.printLine(notice) }
+        if let notice = input?.notice { session.terminal.printLine(notice) }
         try await start(request, view, monitor, session)
     }
 
@@ -122,13 +149,16 @@ struct RestoreCommand: ControlCommand {
         """
     }
 
-    private func parseTarget(_ session: ControlSession) throws(ControlError) -> RestoreTarget.Input? {
-        guard let to else { return nil }
-        let input: RestoreTarget.Input
+    private func parseTarget(_ session: ControlSession) async throws(ControlError) -> RestoreTargetInput? {
+        guard let text = to ?? before else { return nil }
+        let input: RestoreTargetInput
         do throws(RestoreTargetError) {
-            input = try RestoreTarget.Input(to, now: session.now, localOffset: LocalTimeZone.offset(at:))
+            input = try await offPool {
+                [now = session.now, isExclusive = before != nil] () throws(RestoreTargetError) in
+                try RestoreTargetInput(text, isExclusive: isExclusive, now: now, zones: .system)
+            }
         } catch { throw .failed("\(error)") }
-        if input.zoneNotice != nil, force.isForced, !check, !verify {
+        if input.assumesZone, force.isForced, !check, !usesOneMember {
             throw .failed(
                 """
                 with --force, the target must include its time zone

@@ -1,14 +1,16 @@
-// `patronictl restore --verify`: has one member recover a backup into a scratch directory, and shows its progress.
+// `patronictl restore --verify`, `--copy` and `--delete-copy`: has one member recover a backup next to its data.
 
 import PatroniBackup
 import PatroniClusterModel
 import PatroniHTTP
 import PatroniPlatform
+import PatroniPorts
 import PatroniSupport
 
 struct RestoreVerification {
-    let target: RestoreTarget
-    let timeline: Timeline?
+    /// Nil stands for the existing copy, or otherwise for the end of the archive.
+    let request: RestoreRequest?
+    let keepsCopy: Bool
     /// The member that runs the verification, or nil to prefer a replica.
     let memberName: String?
 
@@ -18,8 +20,12 @@ struct RestoreVerification {
     /// Fails the command unless the recovered data could be started and queried.
     func run(in view: ClusterView, _ session: ControlSession) async throws(ControlError) {
         let member = try await chooseMember(in: view.cluster, session)
-        var body: JSONObject = ["target": .string(target.text)]
-        body["timeline"] = timeline.map { .int(Int64($0.rawValue)) }
+        let request = request ?? (keepsCopy ? nil : RestoreRequest(to: .latest))
+        var body = JSONObject()
+        body["target"] = request?.target.map { .string($0.text) }
+        body["timeline"] = request?.timeline.map { .int(Int64($0.rawValue)) }
+        body["backup"] = request?.backup.map(JSON.string)
+        if keepsCopy { body["copy"] = true }
         let response = try await session.sendOrFail(.post, "verify", to: member, body: body)
         guard response.isSuccess, var status = try? response.json?.decoded(VerificationStatus.self) else {
             let reason =
@@ -27,7 +33,10 @@ struct RestoreVerification {
                 ? "its agent does not support this command" : "\(response.text.prefix(200)) (HTTP \(response.status))"
             throw .failed("could not start the verification on \(member.name): \(reason)")
         }
-        session.terminal.printLine("Verifying a restore to \(target) on \(member.name). The cluster is not changed.")
+        let activity =
+            (keepsCopy ? "Providing a copy restored" : "Verifying a restore") + (request.map { " to \($0)" } ?? "")
+        session.terminal.printLine(
+            "\(request == nil ? "Providing a copy" : activity) on \(member.name). The cluster is not changed.")
         var printed = 0
         while true {
             for line in status.progress.dropFirst(printed) {
@@ -38,9 +47,48 @@ struct RestoreVerification {
             status = try await nextStatus(of: status.id, from: member, session)
         }
         guard status.state == .succeeded else {
-            throw .failed("verification failed: \((status.error ?? "").withoutControlCharactersKeepingLines)")
+            let reason = (status.error ?? "").withoutControlCharactersKeepingLines
+            throw .failed("\(keepsCopy ? "could not provide a copy" : "verification failed"): \(reason)")
         }
-        session.terminal.printLine("Success: the backup was restored, recovered and started.")
+        guard keepsCopy else {
+            return session.terminal.printLine("Success: the backup was restored, recovered and started.")
+        }
+        guard let connection = status.connection else {
+            throw .failed(
+                "the agent on \(member.name) has not kept the copy\nHINT: Upgrade that agent, or choose another member."
+            )
+        }
+        session.terminal.printLine(
+            """
+            The copy is running. It archives no WAL, and runs no subscriptions and no background workers.
+            To connect, run this command on \(member.name) as the agent's operating system user:
+
+                \(connection.withoutControlCharactersKeepingLines)
+
+            To delete the copy, run "patronictl restore --delete-copy".
+            """)
+    }
+
+    func deleteCopies(in view: ClusterView, skipsPrompt: Bool, _ session: ControlSession) async throws(ControlError) {
+        let members = memberName == nil ? view.cluster.members : [try await chooseMember(in: view.cluster, session)]
+        if !skipsPrompt {
+            try await session.terminal.requireConfirmation(
+                "Are you sure you want to stop and delete the restored copy?", else: "Aborted deletion")
+        }
+        var (failures, count): ([String], Int) = ([], 0)
+        for member in members {
+            let response = try? await session.send(.delete, "verify", to: member, within: .seconds(3600))
+            if let directory = response?.json?["deleted"]?.string {
+                session.terminal.printLine("Deleted \"\(directory)\" on \(member.name).")
+                count += 1
+            } else if response?.isSuccess != true, response?.status != 501 {
+                failures.append(
+                    "could not delete a copy on \(member.name): \(response?.text.prefix(300) ?? "it is not responding")"
+                )
+            }
+        }
+        if !failures.isEmpty { throw .failed(failures.joined(separator: "\n")) }
+        if count == 0 { session.terminal.printLine("No copy was found.") }
     }
 
     private func chooseMember(in cluster: Cluster, _ session: ControlSession) async throws(ControlError) -> Member {
@@ -50,12 +98,11 @@ struct RestoreVerification {
             }
             return member
         }
-        // Load on the leader or on a synchronous standby would slow down commits.
-        func rank(_ member: Member) -> Int {
-            if !member.isRunning { return 3 }
-            return member.name == cluster.leaderMember?.name ? 2 : cluster.sync.contains(member.name) ? 1 : 0
+        let members = cluster.membersForVerification
+        for member in keepsCopy ? members : []
+        where await session.fetchJSON("why", from: member, within: .seconds(3))?["backup"]?["copy"]?.string != nil {
+            return member
         }
-        let members = cluster.members.sorted { (rank($0), $0.name) < (rank($1), $1.name) }
         // A member that has just failed is still listed. An older agent treats this request as a health check.
         for member in members {
             let response = try? await session.send(.get, "verify", to: member, within: .seconds(5))

@@ -24,7 +24,11 @@ package struct BackupReport: Sendable, Hashable {
 
     /// Nil until the repository has been read.
     package var backups: Backups?
+    /// The latest successful restore test, or nil if the repository does not record them.
+    package var restoreTests: Backups?
     package var archiving: Archiving?
+    /// The directory of the copy that `restore --copy` has created on this member.
+    package var copyDirectory: String?
     package var isBackupRunning = false
     package var summary: String?
     /// One message per problem, including its remedy.
@@ -36,6 +40,7 @@ package struct BackupReport: Sendable, Hashable {
         [
             "latest": JSON(backups?.latest?.iso8601()), "summary": JSON(summary),
             "problems": .array(problems.map(JSON.string)), "running": .bool(isBackupRunning),
+            "verified": JSON(restoreTests?.latest?.iso8601()), "copy": JSON(copyDirectory),
         ]
     }
 }
@@ -51,12 +56,22 @@ extension Assessment {
             if let report = response?.whyResponse?["backup"] {
                 problems += (report["problems"]?.array ?? []).compactMap(\.string)
                 if let summary = report["summary"]?.string { summaries.append(summary) }
+                if let copy = report["copy"]?.string {
+                    summaries.append(
+                        "\(member.name) has a restored copy in \"\(copy)\". To delete it, run \"patronictl restore --delete-copy\"."
+                    )
+                }
             } else if isManaged, response?.whyResponse != nil || response?.statusPage?["program"] == nil {
                 problems.append(
                     """
                     \(member.name) ignores the backup settings, so it does not archive WAL as a primary. Upgrade its \
                     agent, or check its log for an invalid setting.
                     """)
+            }
+        }
+        if facts.cluster.currentRestore != nil, let leader = facts.cluster.leaderName {
+            for (slot, problem) in facts.responses[leader]?.statusPage?["slot_problems"]?.object?.pairs ?? [] {
+                problems.append("Replication slot \"\(slot)\" on \(leader) \(problem.string ?? "")".withFullStop)
             }
         }
         if headline.level == .good, !problems.isEmpty {

@@ -188,6 +188,12 @@ package enum PermanentSlots {
         return JSONObject()
     }
 
+    package static func logicalNames(in cluster: Cluster) -> Set<String> {
+        Set(
+            configured(cluster).pairs.compactMap { if case .logical? = parseSlotKind($0.value) { $0.key } else { nil } }
+        )
+    }
+
     static func isValidName(_ name: String) -> Bool {
         let length = name.utf8.count
         return length > 0 && length <= 63

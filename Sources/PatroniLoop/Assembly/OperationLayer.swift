@@ -18,8 +18,7 @@ struct OperationLayer {
     {
         divergenceResolver = DivergenceResolver(
             config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
-            postmaster: ports.server.postmaster, rewinder: ports.server.rewinder, restorer: ports.server.restorer,
-            callbacks: ports.callbacks,
+            postmaster: ports.server.postmaster, rewinder: ports.server.rewinder, callbacks: ports.callbacks,
             time: ports.time, log: ports.logger)
         postgresLifecycle = PostgresLifecycle(
             config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,

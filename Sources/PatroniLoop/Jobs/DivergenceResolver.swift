@@ -14,7 +14,6 @@ final class DivergenceResolver {
     private let ruleState: RuleStateHolder
     private let postmaster: any PostmasterControl
     private let rewinder: any Rewinding
-    private let restorer: any ClusterRestoring
     private let callbacks: any RoleCallbacks
     private let time: any TimeSource
     private let log: Logger
@@ -22,7 +21,7 @@ final class DivergenceResolver {
     init(
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
         postmaster: any PostmasterControl,
-        rewinder: any Rewinding, restorer: any ClusterRestoring, callbacks: any RoleCallbacks, time: any TimeSource,
+        rewinder: any Rewinding, callbacks: any RoleCallbacks, time: any TimeSource,
         log: Logger
     ) {
         self.config = config
@@ -31,7 +30,6 @@ final class DivergenceResolver {
         self.ruleState = ruleState
         self.postmaster = postmaster
         self.rewinder = rewinder
-        self.restorer = restorer
         self.callbacks = callbacks
         self.time = time
         self.log = log
@@ -83,15 +81,6 @@ final class DivergenceResolver {
             return .cancelled
         }
         if wasRunning { await callbacks.didStop(as: ruleState.role) }
-        // pg_rewind synchronizes the whole tablespace location, including the files that a restore has kept there.
-        if await restorer.hasPreviousTablespaceFiles() {
-            log.warning(
-                """
-                postponing pg_rewind: it would overwrite the tablespace files that a restore has kept for an undo. HINT: \
-                If you no longer need them, run "patronictl restore --delete-previous --member \(me)".
-                """)
-            return .cancelled
-        }
         switch await runRewind(from: upstream) {
         case .rewound: return .succeeded
         case .failed(let reason, isFinal: true): throw JobFailure(reason)

@@ -30,6 +30,7 @@ struct PartialRewindMarker: Sendable {
     /// Throws if the directory might be partly rewound. Otherwise removes an obsolete marker.
     func allowStart() async throws(JobFailure) {
         if try await perform({ () throws(FileError) in try applicableContents() }) != nil { throw Self.startFailure }
+        try await perform { () throws(FileError) in try RewindTablespaces(dataDirectory: dataDirectory).restore() }
         await offPool { remove() }
     }
 

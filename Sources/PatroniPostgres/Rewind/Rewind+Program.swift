@@ -10,6 +10,35 @@ import PatroniSupport
 import SystemPackage
 
 extension Rewind {
+    enum Attempt {
+        case ran(Result<ProgramResult, ProgramError>)
+        case ended(RewindOutcome)
+    }
+
+    func runPgRewindOnIsolatedTablespaces(from source: ConnectionString, on timeline: Timeline, by deadline: Moment)
+        async -> Attempt
+    {
+        let tablespaces = RewindTablespaces(dataDirectory: server.files.dataDirectory)
+        do throws(FileError) {
+            try await offPool { () throws(FileError) in
+                let isRequired = tablespaces.hasOtherFiles()
+                do throws(FileError) { try tablespaces.isolate() } catch {
+                    try tablespaces.restore()
+                    if isRequired { throw error }
+                }
+            }
+        } catch { return .ended(.postponed("could not protect the other files in a tablespace's location: \(error)")) }
+        let attempt: Attempt
+        do throws(JobFailure) { attempt = .ran(try await runPgRewind(from: source, on: timeline, by: deadline)) } catch
+        {
+            attempt = .ended(.failed(error.description, isFinal: true))
+        }
+        do throws(FileError) { try await offPool { () throws(FileError) in try tablespaces.restore() } } catch {
+            return .ended(.postponed("could not move the tablespaces back after pg_rewind: \(error)"))
+        }
+        return attempt
+    }
+
     /// Runs pg_rewind. If it fails because a WAL segment is missing, fetches the segment with `restore_command` and
     /// runs pg_rewind again.
     ///

@@ -254,8 +254,9 @@ package struct Rewind: Sendable {
             return .postponed("could not query the leader: \(error)")
         }
         let run: Result<ProgramResult, ProgramError>
-        do throws(JobFailure) { run = try await runPgRewind(from: connection, on: timeline, by: deadline) } catch {
-            return .failed(error.description, isFinal: true)
+        switch await runPgRewindOnIsolatedTablespaces(from: connection, on: timeline, by: deadline) {
+        case .ran(let result): run = result
+        case .ended(let outcome): return outcome
         }
         let failure: String
         var wasKilled = false

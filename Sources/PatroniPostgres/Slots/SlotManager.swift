@@ -68,7 +68,8 @@ final class SlotManager {
                     open: { database throws(SQLError) in
                         try await self.connections.openSuperuserConnection(database: database, by: deadline)
                     },
-                    spare: { await self.reviewUnmanagedSlots($0, plan, desired) })
+                    spare: { await self.reviewUnmanagedSlots($0, plan, desired) },
+                    suspended: { await self.suspendedSlots(existing: $0, in: desired.cluster) })
             }
             slotLSNs = round.slotLSNs
             report(round)
@@ -89,6 +90,15 @@ final class SlotManager {
         if await writer.setHotStandbyFeedback(isEnforced: plan.needsHotStandbyFeedback) {
             await scripts.didReload(as: instance.memberRole)
         }
+    }
+
+    /// If the list cannot be read or updated, every permanent logical slot is suspended for this pass.
+    private func suspendedSlots(existing: Set<String>, in cluster: Cluster) async -> Set<String> {
+        // Without a configuration, no slot is created.
+        guard cluster.configuration != nil else { return [] }
+        let configured = PermanentSlots.logicalNames(in: cluster)
+        let list = SuspendedSlots(dataDirectory: instance.settings.dataDirectory)
+        return await offPool { (try? list.update(configured: configured, existing: existing)) ?? configured }
     }
 
     /// A promotion drops a synchronized slot that is still temporary. The JSON columns exist since PostgreSQL 17.

@@ -88,12 +88,16 @@ enum SlotReconciler {
     /// receives all existing slots except those in `ignore_slots`.
     typealias RetentionFilter = @Sendable (_ slots: [ExistingSlot]) async -> Set<String>
 
+    /// A callback that receives the names of the existing slots, and returns those of the slots that must not be created.
+    typealias SuspensionFilter = @Sendable (_ existing: Set<String>) async -> Set<String>
+
     /// Runs one pass: reads the slots, plans the actions and performs them. A failed action does not prevent the
     /// others. Each logical slot needs a connection to its own database, so logical slots are neither created nor
     /// advanced if `open` is nil.
     static func reconcile(
         _ desired: DesiredSlots, ignored: IgnoredSlots, isPaused: Bool, mayCleanHorizons: Bool,
-        _ connection: SQLConnection, by deadline: Moment, open: ConnectionFactory? = nil, spare: RetentionFilter? = nil
+        _ connection: SQLConnection, by deadline: Moment, open: ConnectionFactory? = nil, spare: RetentionFilter? = nil,
+        suspended: SuspensionFilter? = nil
     ) async throws(SQLError) -> SlotReconciliationResult {
         let (slots, leftovers, isPrimary) = try await fetchSlots(connection, by: deadline)
         var result = SlotReconciliationResult()
@@ -115,7 +119,13 @@ enum SlotReconciler {
             desired: desired, existing: slots, ignored: ignored, isPaused: isPaused,
             mayDropSlotsHoldingBackVacuum: mayCleanHorizons,
             isPrimary: isPrimary, spared: spared)
+        let suspendedNames = await suspended?(Set(slots.map(\.name))) ?? []
         for action in actions where !result.slotsMissingWAL.contains(action.slotName) {
+            if case .createLogical(let name, _) = action, suspendedNames.contains(name) {
+                result.problemsBySlotName[name] = SuspendedSlots.problem
+                result.failures.append("logical slot \"\(name)\" \(SuspendedSlots.problem)")
+                continue
+            }
             do throws(SQLError) {
                 if try await perform(action, connection, by: deadline, open: open) {
                     result.performedActions.append(action)

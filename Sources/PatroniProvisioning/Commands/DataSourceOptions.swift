@@ -25,9 +25,20 @@ struct DataSourceOptions: ParsableArguments {
     @Option(
         name: .customLong("to"),
         help: ArgumentHelp(
-            "With --restore-from, recover to this time, restore point or LSN. (default: the end of the archive)",
+            "With --restore-from, recover to this time, restore point, LSN or xid:ID. (default: the end of the archive)",
             valueName: "target"))
     var target: String?
+
+    @Option(
+        name: .customLong("before"),
+        help: ArgumentHelp(
+            "Like --to, but without the commit at that time or of that transaction.", valueName: "target"))
+    var exclusiveTarget: String?
+
+    @Option(
+        name: .customLong("backup"),
+        help: ArgumentHelp("With --restore-from, use only this backup.", valueName: "label"))
+    var backupLabel: String?
 
     @Option(name: .customLong("timeline"), help: "With --restore-from, follow this timeline.")
     var timeline: UInt32?
@@ -68,6 +79,10 @@ struct DataSourceOptions: ParsableArguments {
         if repository == nil, stanza != nil || target != nil || timeline != nil {
             throw ValidationError("--restore-stanza, --to and --timeline require --restore-from")
         }
+        if repository == nil, exclusiveTarget != nil || backupLabel != nil {
+            throw ValidationError("--before and --backup require --restore-from")
+        }
+        if target != nil, exclusiveTarget != nil { throw ValidationError("--to cannot be used with --before") }
         if sourceHosts == nil, sourceConfiguration != nil || sourceCA != nil || sourceSlot != nil {
             throw ValidationError("--source-config, --source-ca and --source-slot require --standby-of")
         }
@@ -75,13 +90,27 @@ struct DataSourceOptions: ParsableArguments {
     }
 
     /// The arguments that a resumed `init` must repeat.
-    private var arguments: [String] {
+    var arguments: [String] {
         guard isSpecified else { return [] }
         return [repository, stanza, target, timeline.map(String.init), sourceHosts, sourceSlot].map { $0 ?? "" }
+            + [exclusiveTarget.map { "before " + $0 }, backupLabel].compactMap(\.self)
     }
 
     func matchesFirstRun(of node: NodeRecord) -> Bool {
         node.unfinishedSetupPlan.map { $0.dataSourceArguments == arguments } ?? true
+    }
+
+    /// Throws if the setup has finished with another source or target, because a repeated `init` restores nothing.
+    func requireSameAsFinishedRun(of node: NodeRecord, on host: Host) throws(NodeError) {
+        guard isSpecified, node.unfinishedSetupPlan == nil else { return }
+        guard node.dataSourceArguments ?? arguments == arguments else {
+            throw NodeError(
+                """
+                cannot use another source or target: this node already has the data of cluster "\(node.scope)"
+                HINT: Run "patroni leave --force", move the data directory away, and run this command again.
+                """)
+        }
+        host.printLine("Cluster \"\(node.scope)\" is already set up, and keeps its data.")
     }
 
     /// Checks the source, and adds it to the plan. Replaces the plan's binaries unless `binDirectory` is given.
@@ -102,17 +131,22 @@ struct DataSourceOptions: ParsableArguments {
             return source.apply(to: &plan, host.layout)
         }
         guard let repository else { return [] }
-        let input = try NodeError.catching {
-            try RestoreTarget.Input(target ?? "latest", now: host.time.wallTime, localOffset: LocalTimeZone.offset(at:))
-        }
-        if let notice = input.zoneNotice { host.printLine(notice) }
+        let input: RestoreTargetInput
+        do throws(RestoreTargetError) {
+            let text = target ?? exclusiveTarget ?? "latest"
+            input = try await offPool {
+                [now = host.time.wallTime, isExclusive = exclusiveTarget != nil] () throws(RestoreTargetError) in
+                try RestoreTargetInput(text, isExclusive: isExclusive, now: now, zones: .system)
+            }
+        } catch { throw NodeError("\(error)") }
+        if let notice = input.notice { host.printLine(notice) }
         var source = RestoreSource(
             repository: try NodeError.catching { try BackupRepository(repository) },
             credentials: BackupCredentials(environment: environment))
         try await selectBinaries(
-            version: try await source.selectStanza(stanza, for: input.target, in: plan, on: host))
+            version: try await source.selectStanza(stanza, for: input.target, backup: backupLabel, in: plan, on: host))
         let summary = try await source.planRecovery(
-            to: input.target, timeline: timeline.map { Timeline($0) }, in: plan, on: host)
+            to: input.target, timeline: timeline.map { Timeline($0) }, backup: backupLabel, in: plan, on: host)
         plan.restoreSource = source
         return summary
     }

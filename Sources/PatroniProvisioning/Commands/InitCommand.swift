@@ -115,6 +115,7 @@ struct InitCommand: NodeCommand {
                 try options.requireSameAsFirstRun(
                     recordedIn: existing,
                     isSameCommand: isSame && existing.unfinishedSetupPlan?.adoptsExistingServer ?? adopt == adopt)
+                try dataSource.requireSameAsFinishedRun(of: existing, on: host)
                 try backup.requireSameAsFirstRun(existing, on: host)
                 try virtualIP.requireSameAsFirstRun(of: existing, on: host)
                 try resumeWithSameReplicationMode(existing, on: host)
@@ -296,7 +297,7 @@ struct InitCommand: NodeCommand {
                 delete the data directory
                 """)
         }
-        node.stage = .settingUp(plan)
+        (node.stage, node.dataSourceArguments) = (.settingUp(plan), dataSource.arguments)
         return (node, changes)
     }
 

@@ -76,12 +76,14 @@ struct NodeBackupSetup {
                 throw NodeError(
                     """
                     cannot back up the new cluster to stanza "\(settings.stanza)": it holds the backups of the source
-                    HINT: Choose another cluster name, or specify another path with --backup-repo.
+                    HINT: Choose another cluster name, or specify another path with --backup-repo. If the source no \
+                    longer exists, omit --backup-repo, and run "patronictl backup setup --take-over" afterwards.
                     """)
             }
             throw NodeError(BackupError.foreignStanza(settings.stanza, database).description)
         }
         plan.settings.set(["repository": .string(text)], at: Self.sectionPath)
+        plan.settings.set(.string(BackupSettings.makeOwnerID()), at: ["bootstrap", "dcs", BackupSettings.ownerKey])
         return [
             "archive WAL to \(text), take a backup now and every day at \(settings.hour.zeroPadded(2)):00 UTC",
             "keep the backups that a recovery within the last \(settings.keepDays) days needs",
@@ -118,7 +120,7 @@ struct NodeBackupSetup {
         }
         try await retrying(within: .seconds(10)) { () async throws(NodeError) in
             do throws(BackupError) {
-                try await client.createStanza(section)
+                try await client.createStanza(StanzaProposal(section))
                 try await client.backUp(.ifMissing, report: host.printLine)
             } catch { throw NodeError("\(error)\nThe cluster is running. Fix the error, and run this command again.") }
         }

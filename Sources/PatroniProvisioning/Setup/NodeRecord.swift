@@ -30,6 +30,8 @@ struct NodeRecord: Sendable, Equatable {
     var stage: Stage
     /// The value of `--site`. On a database node, the local configuration file has the current value.
     var site: Site?
+    /// The source and the target with which `init` was run. Nil after `join`, and if an earlier release wrote the record.
+    var dataSourceArguments: [String]?
 
     var unfinishedSetupPlan: SetupPlan? { if case .settingUp(let plan) = stage { plan } else { nil } }
 
@@ -50,7 +52,8 @@ struct NodeRecord: Sendable, Equatable {
             SetupPlan(json["plan"]).map(Stage.settingUp) ?? (json["leaving"] == true ? .leaving : .fullMember)
         return NodeRecord(
             scope: scope, name: name, address: address, role: role, runsEtcd: runsEtcd, stage: stage,
-            site: Site(named: json["site"]?.string))
+            site: Site(named: json["site"]?.string),
+            dataSourceArguments: json["source_arguments"]?.array?.compactMap(\.string))
     }
 
     static func require(_ layout: NodeLayout) throws(NodeError) -> NodeRecord {
@@ -66,6 +69,7 @@ struct NodeRecord: Sendable, Equatable {
             "runs_etcd": .bool(runsEtcd),
         ]
         json["site"] = site.map { .string($0.text) }
+        json["source_arguments"] = dataSourceArguments.map { JSON(strings: $0) }
         if let unfinishedSetupPlan { json["plan"] = unfinishedSetupPlan.json }
         if stage == .leaving { json["leaving"] = true }
         try OwnedFile.createDirectory(layout.stateDirectory, for: .all)

@@ -36,7 +36,9 @@ struct RestoreSource: Sendable, Equatable {
     }
 
     /// Selects the stanza `name`, or the only stanza. Returns the major version of the backups for `target`.
-    mutating func selectStanza(_ name: String?, for target: RestoreTarget, in plan: SetupPlan, on host: Host)
+    mutating func selectStanza(
+        _ name: String?, for target: RestoreTarget, backup: String?, in plan: SetupPlan, on host: Host
+    )
         async throws(NodeError) -> Int
     {
         guard SystemInfo.findExecutable("pgbackrest") != nil else {
@@ -56,16 +58,18 @@ struct RestoreSource: Sendable, Equatable {
         try NodeError.catching { try BackupSettings.validate(stanza: selected) }
         stanza = selected
         return try await withRecovery(plan, on: host) { _, tool throws(BackupError) in
-            try Recovery.database(for: target, in: try await tool.info(), stanza: selected).majorVersion
+            try Recovery.database(for: target, backup: backup, in: try await tool.info(), stanza: selected).majorVersion
         }
     }
 
     /// Returns a description of the recovery.
-    mutating func planRecovery(to target: RestoreTarget, timeline: Timeline?, in plan: SetupPlan, on host: Host)
+    mutating func planRecovery(
+        to target: RestoreTarget, timeline: Timeline?, backup: String?, in plan: SetupPlan, on host: Host
+    )
         async throws(NodeError) -> [String]
     {
         let planned = try await withRecovery(plan, on: host) { recovery, _ throws(BackupError) in
-            try await recovery.plan(to: target, timeline: timeline, primary: nil)
+            try await recovery.plan(to: target, timeline: timeline, backup: backup, primary: nil)
         }
         recoveryPlan = planned
         return planned.summary + ["disable the restored subscriptions, and replace the agent's passwords"]

@@ -14,6 +14,8 @@ struct RestoredDatabase: Sendable {
     private var dataDirectory: FilePath { FilePath(plan.postgresSetting("data_dir")) }
     /// The subdirectory of the data directory that keeps the source's configuration files.
     private static let sourceFilesName = "restored-configuration"
+    /// The file in that subdirectory with the parameters that the source had at the target.
+    private static let parametersFileName = "parameters.json"
 
     /// Restores into a sibling directory and renames it, so that an interruption cannot leave a partial data directory.
     func create(roleStatements: [String]) async throws(NodeError) {
@@ -24,10 +26,10 @@ struct RestoredDatabase: Sendable {
         try await source.withRecovery(plan, on: host) { recovery, _ throws(BackupError) in
             if isRestored { return try await recovery.removeWorkspace() }
             do throws(BackupError) {
-                let result = try await recovery.run(recoveryPlan, preloadLibraries: nil, progress: host.printLine)
+                let result = try await recovery.run(recoveryPlan, progress: host.printLine)
                 host.printLine(result.summary)
                 try await separateFromSource(recovery, roleStatements)
-                try await replaceConfiguration(recovery)
+                try await replaceConfiguration(recovery, sourceParameters: result.sourceParameters)
                 try await recovery.moveResult(to: dataDirectory)
             } catch {
                 try? await recovery.remove()
@@ -42,8 +44,8 @@ struct RestoredDatabase: Sendable {
     }
 
     private func separateFromSource(_ recovery: Recovery, _ roleStatements: [String]) async throws(BackupError) {
-        let libraries = await recovery.restoredPreloadLibraries()
-        let server = recovery.server(preloadLibraries: libraries)
+        let server = recovery.server(await recovery.effectiveLibrarySettings())
+        let libraries = server.settings["shared_preload_libraries"] ?? ""
         let subscriptions = try await server.query(
             """
             SELECT pg_catalog.format('"%s" (slot "%s")', subname, subslotname) FROM pg_catalog.pg_subscription
@@ -66,38 +68,41 @@ struct RestoredDatabase: Sendable {
         if !libraries.isEmpty {
             host.printLine("WARNING: shared_preload_libraries was \"\(libraries)\", and is empty in the new cluster")
         }
-        host.printLine("The source's settings are not applied. They are in \(dataDirectory)/\(Self.sourceFilesName).")
+        host.printLine(
+            "Only the source's limits, wal_level and track_commit_timestamp are applied. Its other settings are in \(dataDirectory)/\(Self.sourceFilesName)."
+        )
     }
 
     /// Installs initdb's configuration files. The restored files contain the source's `archive_command`, and the agent
     /// would load the source's dynamic configuration from `patroni.dynamic.json`.
-    private func replaceConfiguration(_ recovery: Recovery) async throws(BackupError) {
+    private func replaceConfiguration(_ recovery: Recovery, sourceParameters: [String: String])
+        async throws(BackupError)
+    {
         let workspace = recovery.workspace
         try await workspace.shell(
             #"""
             "$4" --no-sync --auth=reject --locale=C -D "$3"
             cd "$1"; rm -rf "$2"; mkdir "$2"
             for file in *.conf *.conf.* patroni.*; do if [ -f "$file" ]; then mv -- "$file" "$2"; fi; done
-            cp "$3"/*.conf .; sync -- *.conf .
+            cat > "$2/$5"; cp "$3"/*.conf .; sync -- "$2/$5" "$2" *.conf .
             """#,
             [
                 workspace.dataDirectory.string, Self.sourceFilesName, workspace.path.appending("defaults").string,
-                workspace.binaries.path(.initdb),
-            ])
+                workspace.binaries.path(.initdb), Self.parametersFileName,
+            ], input: JSON(stringDictionary: sourceParameters).text())
     }
 
     /// Returns the plan's settings with the limits that the restored data needs, such as `max_prepared_transactions`.
     func settings() async throws(NodeError) -> JSONObject {
-        var binaries = PostgresBinaries(binDirectory: FilePath(plan.postgresSetting("bin_dir")))
-        binaries.commandPrefix = host.toolsAsPostgresUser.commandPrefix
-        var settings = plan.settings
-        do throws(ControlDataError) {
-            let output = try await ControlDataReader(dataDirectory: dataDirectory, binaries: binaries)
-                .pgControldataOutput(by: host.time.now + .seconds(60))
-            var values: [String: String] = [:]
-            for (label, value) in output { values[RecoveryServer.recordedParameters[label] ?? label] = value }
-            InheritedParameters(values).apply(to: &settings)
-        } catch { throw NodeError("\(error)") }
+        let file = dataDirectory.appending(Self.sourceFilesName).appending(Self.parametersFileName)
+        var (values, settings) = ((try? JSON.parse(OwnedFile.read(file))).stringDictionary, plan.settings)
+        // An earlier release that was interrupted after the restore has not written the file.
+        if values.isEmpty {
+            values = try await source.withRecovery(plan, on: host) { recovery, _ throws(BackupError) in
+                try await recovery.server().parameters(recordedIn: dataDirectory)
+            }
+        }
+        InheritedParameters(values).apply(to: &settings)
         return settings
     }
 }

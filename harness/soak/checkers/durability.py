@@ -101,16 +101,21 @@ class LogicalDelivery(Checker):
         if not consumer or not period.primary:
             return
         since, self._checked_until = self._checked_until, period.end
-        poll(lambda: (consumer.read_at or 0) > period.end or consumer.has_lost_slot, 90, 0.5)
+
+        def has_expected_error() -> bool:
+            return consumer.has_lost_slot or (consumer.lacks_slot and period.includes('restore'))
+
+        poll(lambda: (consumer.read_at or 0) > period.end or has_expected_error(), 90, 0.5)
         if (consumer.read_at or 0) <= period.end:
             self.system.report(
                 'consumer-stopped',
                 f'the slot on {period.primary.name} cannot be read: {consumer.error}',
                 period.primary,
-                excuse='the consumer got an error' if consumer.has_lost_slot else '',
+                excuse='the consumer got an error' if has_expected_error() else '',
             )
-            # An operator would resynchronize the consumer from a new slot, which the agent creates.
+            # An operator would resynchronize the consumer from a new slot.
             period.primary.query("SELECT pg_drop_replication_slot('consumer')")
+            period.primary.query("SELECT pg_create_logical_replication_slot('consumer', 'test_decoding')")
             consumer.wait_until_ready()
             self._checked_until = self.history.now
             return

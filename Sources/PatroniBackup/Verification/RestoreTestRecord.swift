@@ -1,0 +1,56 @@
+// The outcome of the latest restore tests, and when the next one is due.
+
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniSupport
+
+/// It is stored in the repository, so that the schedule and the metric continue on any member.
+struct RestoreTestRecord: Sendable, Hashable, Codable {
+    var succeededAt: WallTime?
+    /// When a scheduled test last failed, if no test has succeeded since.
+    var failedAt: WallTime?
+    var error: String?
+
+    private enum CodingKeys: String, CodingKey { case succeededAt = "succeeded_at", failedAt = "failed_at", error }
+
+    static let retryInterval = Duration.seconds(6 * 3600)
+
+    func isDue(every days: Int, at now: WallTime) -> Bool {
+        if let failedAt { return now - failedAt >= Self.retryInterval }
+        return isOlder(thanDays: days, at: now)
+    }
+
+    /// The additional day covers the duration of the test.
+    func isOverdue(every days: Int, at now: WallTime) -> Bool { days > 0 && isOlder(thanDays: days + 1, at: now) }
+
+    private func isOlder(thanDays days: Int, at now: WallTime) -> Bool {
+        succeededAt.map { now - $0 >= .seconds(days * 86400) } ?? true
+    }
+}
+
+extension MemberStanza {
+    /// An operator's own repository is written only if the operator has scheduled restore tests.
+    private var recordsRestoreTests: Bool { configuration != nil || settings.verifyEveryDays > 0 }
+
+    func restoreTestRecord(in database: StanzaInfo.Database) async throws(BackupError) -> RestoreTestRecord? {
+        guard recordsRestoreTests else { return nil }
+        return (try? await pgBackRest.read(.restoreTest, in: database)?.decoded(RestoreTestRecord.self)) ?? .init()
+    }
+
+    func write(_ record: RestoreTestRecord) async throws(BackupError) {
+        guard recordsRestoreTests, let json = try? JSON(encoding: record) else { return }
+        try await pgBackRest.write(json, to: .restoreTest, workDirectory: workDirectory)
+    }
+}
+
+extension Cluster {
+    /// The members in the order in which they are suitable for a verification. Load on the leader or on a synchronous
+    /// standby would slow down commits.
+    package var membersForVerification: [Member] {
+        func rank(_ member: Member) -> Int {
+            if !member.isRunning { return 3 }
+            return member.name == leaderMember?.name ? 2 : sync.contains(member.name) ? 1 : 0
+        }
+        return members.sorted { (rank($0), $0.name) < (rank($1), $1.name) }
+    }
+}

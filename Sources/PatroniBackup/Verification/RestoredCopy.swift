@@ -1,0 +1,73 @@
+// A recovered database that keeps running next to the cluster, so that an operator can copy rows from it.
+
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniPlatform
+import PatroniPostgres
+import PatroniSupport
+import SystemPackage
+
+/// The server is a ``RecoveryServer`` that outlives the agent. Its own configuration files are replaced, so that it is
+/// also isolated if an operator starts it manually.
+struct RestoredCopy: Sendable {
+    /// It is written last, so a directory without a record is an interrupted recovery.
+    struct Record: Sendable, Codable {
+        var request: RestoreRequest
+        var summary: String
+        var librarySettings: [String: String]
+
+        private enum CodingKeys: String, CodingKey { case request, summary, librarySettings = "library_settings" }
+    }
+
+    static let suffix = ".copy"
+    private static let recordName = "copy"
+    /// The maximum length of a directory that contains a Unix socket.
+    private static let maximumSocketDirectoryLength = 90
+
+    let recovery: Recovery
+
+    private var recordFile: FilePath { recovery.workspace.path.appending(Self.recordName) }
+
+    /// Returns the directory of the member's copy, or nil if it has none. This call blocks.
+    static func find(nextTo dataDirectory: FilePath) -> FilePath? {
+        let directory = FileReading.resolvingLinksInExistingPart(of: dataDirectory).appendingSuffix(suffix)
+        return FileReading.exists(directory.appendingSuffix(".work").appending(recordName)) ? directory : nil
+    }
+
+    func readRecord() async -> Record? {
+        await offPool { try? JSON.parse(FileReading.text(recordFile)).decoded(Record.self) }
+    }
+
+    /// Separates the result of the recovery from the cluster, and keeps it.
+    func keep(_ record: Record, database: String) async throws(BackupError) {
+        // DROP SUBSCRIPTION would otherwise drop the cluster's slot on the publisher.
+        try await server(record).execute(
+            ["UPDATE pg_catalog.pg_subscription SET subenabled = false, subslotname = NULL"], in: database)
+        let workspace = recovery.workspace
+        try await workspace.shell(
+            #"cd "$1"; rm -f patroni.* pg_wal/archive_status/*.ready; : > postgresql.auto.conf; ln -sf -- "$2" postgresql.conf"#,
+            [recovery.directory.string, workspace.serverConfigurationFile.string])
+        try await workspace.write(((try? JSON(encoding: record)) ?? .null).text(), to: recordFile)
+    }
+
+    /// Starts the server unless it is running, and returns the options with which a client on this host connects.
+    func start(_ record: Record, user: String) async throws(BackupError) -> String {
+        try await server(record).startDetached()
+        let directory = recovery.directory.string
+        let isShort = directory.utf8.count <= Self.maximumSocketDirectoryLength
+        let words =
+            (isShort ? ["psql", "-h", directory] : ["env", "-C", directory, "psql", "-h", "/proc/self/cwd"])
+            + ["-p", "5432", "-U", user, "-d", "postgres"]
+        return words.map { MemberBackupSettings.walCommand([$0]).replacing("%%", with: "%") }.joined(separator: " ")
+    }
+
+    func remove() async throws(BackupError) {
+        if await offPool({ recovery.workspace.marker.exists }) { try await recovery.workspace.remove(recordFile) }
+        try await recovery.remove()
+    }
+
+    private func server(_ record: Record) -> RecoveryServer {
+        RecoveryServer(
+            workspace: recovery.workspace, settings: record.librarySettings.merging(["archive_mode": "off"]) { $1 })
+    }
+}
