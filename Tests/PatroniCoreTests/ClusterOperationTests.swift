@@ -85,6 +85,17 @@ import Testing
         #expect(corrected.systemIdentifier == .ours && corrected.upgrade?.step == .cancelled)
     }
 
+    @Test func `a member with pre-upgrade data accepts the status of a member that reports the upgrade`() throws {
+        let committed = Self.upgrade.activatingDatabase(.ours, insteadOf: .foreign)
+        let replaced = try #require(ReplacedData(in: cluster([ClusterKey.upgrade: committed.storedText])))
+        var page: JSONObject = ["database_system_identifier": .string(SystemIdentifier.ours.text)]
+        let stale = PeerIdentity(scope: nil, name: nil, systemIdentifiers: [.foreign])
+        #expect(stale.mismatch(with: PeerIdentity(statusPage: .object(page))) != nil)
+        page[ReplacedData.statusPageKey] = try JSON(encoding: replaced)
+        #expect(stale.mismatch(with: PeerIdentity(statusPage: .object(page))) == nil)
+        #expect(PeerResponse(statusPage: .object(page))?.replacedData?.systemIdentifiers == [.foreign])
+    }
+
     @Test func `a committed upgrade stays in effect if only its new identifier has reached the restored DCS`() {
         let committed = Self.upgrade.activatingDatabase(.ours, insteadOf: .foreign)
         let seen = OperationPlans(cluster([ClusterKey.upgrade: committed.storedText]))

@@ -140,6 +140,8 @@ class History:
         self._state = self._compare(self._server, expected)
 
     def _restore(self, target: Target) -> None:
+        # Otherwise a long history would fill the disk.
+        self._control('restore', '--delete-previous', '--force')
         self._replace_data(target.options, target.state)
 
     def _restore_and_undo(self, target: Target) -> None:

@@ -63,7 +63,7 @@ package struct RestoreTestScheduler: Sendable {
         }
         guard let error = job.error else { return true }
         (record.failedAt, record.error) = (
-            time.wallTime, "on \(status.current.name): \(error.replacing("\nHINT: ", with: ". "))"
+            time.wallTime, "on \(status.current.name): \(error.splitAtLineFeeds().joined(separator: ". "))"
         )
         do throws(BackupError) { try await stanza.write(record) } catch {
             log.warning("could not record the failed restore test in the repository: \(error.message)")

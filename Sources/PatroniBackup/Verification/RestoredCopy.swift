@@ -58,7 +58,10 @@ struct RestoredCopy: Sendable {
         let words =
             (isShort ? ["psql", "-h", directory] : ["env", "-C", directory, "psql", "-h", "/proc/self/cwd"])
             + ["-p", "5432", "-U", user, "-d", "postgres"]
-        return words.map { MemberBackupSettings.walCommand([$0]).replacing("%%", with: "%") }.joined(separator: " ")
+        return words.map { word in
+            word.allSatisfy { $0.isLetter || $0.isNumber || "/._-".contains($0) }
+                ? word : "'\(word.escaping(["'": "'\\''"]))'"
+        }.joined(separator: " ")
     }
 
     func remove() async throws(BackupError) {

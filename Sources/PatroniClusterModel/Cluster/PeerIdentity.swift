@@ -26,7 +26,8 @@ package struct PeerIdentity: Sendable, Hashable {
     package init(statusPage page: JSON) {
         self.init(
             scope: page["patroni"]?["scope"]?.string, name: page["patroni"]?["name"]?.string.map { MemberName($0) },
-            systemIdentifiers: [page["database_system_identifier"]?.string.flatMap(SystemIdentifier.init)])
+            systemIdentifiers: [page["database_system_identifier"]?.string.flatMap(SystemIdentifier.init)]
+                + (ReplacedData(statusPage: page)?.systemIdentifiers ?? []))
     }
 
     package init(headerValue: String) {

@@ -36,6 +36,11 @@ package struct OperationPlans: Sendable, Hashable {
         return plans
     }
 
+    package func hasReplaced(_ control: ControlData) -> Bool {
+        restore?.hasReplaced(control) == true
+            || upgrade?.allIdentifiers.dropLast().contains(control.systemIdentifier) == true
+    }
+
     /// Returns `cluster` with these plans in place of the keys that still have ``versions``.
     package func applied(to cluster: Cluster) -> Cluster {
         let stored = OperationPlans(cluster)

@@ -39,11 +39,13 @@ package struct PeerResponse: Sendable, Hashable, Codable {
     package var isUnconfirmedClone: Bool?
     /// The `/sync` value that the member saw before the DCS lost recent changes. Patroni and older builds do not report it.
     package var syncBeforeDCSRestore: SyncState?
+    /// Patroni and older builds do not report it.
+    package var replacedData: ReplacedData?
 
     private enum CodingKeys: String, CodingKey {
         case isInRecovery, position, timeline, tags, hasWatchdogFailed, dcsLastSeen, isReceivingWAL = "isReceiving",
             systemIdentifier
-        case failsafePromiseRecipient = "failsafeLeader", site, isUnconfirmedClone, syncBeforeDCSRestore
+        case failsafePromiseRecipient = "failsafeLeader", site, isUnconfirmedClone, syncBeforeDCSRestore, replacedData
     }
 
     package init(
@@ -76,6 +78,7 @@ package struct PeerResponse: Sendable, Hashable, Codable {
         hasWatchdogFailed = page["watchdog_failed"]?.bool ?? false
         isUnconfirmedClone = page["unconfirmed_clone"]?.bool
         syncBeforeDCSRestore = page["sync_before_dcs_restore"].map { SyncState(stored: $0.text(), version: nil) }
+        replacedData = ReplacedData(statusPage: statusPage)
         dcsLastSeen = page["dcs_last_seen"]?.int ?? 0
         systemIdentifier = page["database_system_identifier"]?.string.flatMap(SystemIdentifier.init)
         failsafePromiseRecipient = page["failsafe_leader"]?.string.map { MemberName($0) }

@@ -61,7 +61,9 @@ struct ReplacementMonitor<Plan: MonitoredPlan> {
             stall = "the DCS is unreachable"
             if let cluster = try? await dcs.readLatestCluster(by: session.deadline()) {
                 guard var plan = Plan.stored(in: cluster), plan.isSameRequest(as: first) else {
-                    throw .failed("the \(Plan.key) plan was removed from the DCS or replaced")
+                    throw .failed(
+                        "the \(Plan.key) plan was replaced by a later one, or removed from the DCS\nHINT: Run \"patronictl why\"."
+                    )
                 }
                 plan = await completeIfRebuilt(plan, in: cluster)
                 if plan.statusMessage != printed, plan.leader != nil || !plan.isInProgress {

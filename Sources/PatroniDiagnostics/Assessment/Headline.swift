@@ -299,6 +299,13 @@ extension Assessment {
                 """
             )
         }
+        if let restore = facts.cluster.currentRestore, restore.isCommitted, restore.isInProgress,
+            facts.cluster.membersAwaitingRestoredData.count == facts.cluster.members.count
+        {
+            return Headline(
+                .bad, message, "Bring the member with the restored data back online, or see \"Failures\" in restore.md."
+            )
+        }
         let able = reachableMembers.filter { member in
             member.problem?.isSevere != true && facts.cluster.member(member.name)?.isEligibleForPromotion != false
                 && !against.contains {

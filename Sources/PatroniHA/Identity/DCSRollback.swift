@@ -90,8 +90,11 @@ package struct DCSRollbackDetector: Sendable, Hashable {
 
     /// Records that the DCS was rolled back to `cluster`.
     ///
-    /// If this member is the leader, `reclaimDeadline` is the time until which it can accept writes.
-    package mutating func recordRollback(to cluster: Cluster, at now: Moment, ttl: Duration, reclaimDeadline: Moment?) {
+    /// If this member is the leader, `reclaimDeadline` is the time until which it can accept writes. `ownData` is
+    /// this member's control file, if it is known.
+    package mutating func recordRollback(
+        to cluster: Cluster, at now: Moment, ttl: Duration, reclaimDeadline: Moment?, ownData: ControlData? = nil
+    ) {
         // If the DCS is restored twice, keep the `/sync` value from before the first restore. The value seen between
         // the two restores came from a backup.
         let isSyncStale = rollback.map { $0.syncVersionInRestoredDCS == lastSeen.sync.version } ?? false
@@ -113,7 +116,8 @@ package struct DCSRollbackDetector: Sendable, Hashable {
             new.lockReclaimDeadline = reclaimDeadline
         }
         // After `patronictl remove`, an operator can restart the cluster from a member whose data a plan has replaced.
-        let isRemoved = cluster.configuration == nil && reclaimDeadline == nil
+        let isRemoved =
+            cluster.configuration == nil && reclaimDeadline == nil && ownData.map(lastSeen.plans.hasReplaced) != false
         let plans = (isRemoved ? OperationPlans() : lastSeen.plans).reconciled(with: cluster)
         self = DCSRollbackDetector()
         (rollback, reconciledPlans) = (new, plans == OperationPlans(cluster) ? nil : plans)

@@ -161,6 +161,27 @@ enum RestoredDCSRules {
         return waitDecisionIfCommitsMightBeMissing(acknowledgedUnder: lists, situation)
     }
 
+    /// Protects a committed restore or major upgrade if this member was down during it, and the DCS has lost its plan.
+    static let replacementReportedByPeerRule = Rule(
+        "replacement-reported-by-peer",
+        """
+        If another member reports that a restore or a major upgrade has replaced this member's data, this member is not \
+        promoted, even though the DCS has lost the plan.
+        """
+    ) { situation in
+        guard let own = situation.systemIdentifier, !situation.isStandbyCluster else { return nil }
+        for response in (situation.facts.peers ?? []).compactMap(\.response) {
+            guard let replaced = response.replacedData else { continue }
+            if replaced.systemIdentifiers.contains(own) {
+                return .endCycle(.dataPredatesMajorUpgrade, again: .seconds(1))
+            }
+            if let first = replaced.beforeTimeline, situation.timeline ?? first < first {
+                return .endCycle(.dataPredatesRestore, again: .seconds(1))
+            }
+        }
+        return nil
+    }
+
     private static func waitDecisionIfCommitsMightBeMissing(
         acknowledgedUnder lists: [SyncState], _ situation: Situation
     ) -> Decision? {

@@ -57,7 +57,9 @@ final class DCSRollbackHandler {
             "the DCS has lost changes that this member has already seen: it was restored or re-created, or keys were deleted"
         )
         let deadline = leaderLockReclaimDeadline
-        cluster.recordRollback(to: restored, at: now, ttl: settings.ttl, reclaimDeadline: deadline)
+        let ownData: ControlData? =
+            if case .initialized(let control) = postgres.latest.directory { control } else { nil }
+        cluster.recordRollback(to: restored, at: now, ttl: settings.ttl, reclaimDeadline: deadline, ownData: ownData)
         duplicates.recordDCSRollback()
         syncPlanner.reset()
         rewrittenPlans = nil

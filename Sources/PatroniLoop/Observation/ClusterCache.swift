@@ -49,8 +49,11 @@ final class ClusterCache {
     /// Continues from the state that the previous agent process has left. Call it before the first cycle.
     func restore(_ detector: DCSRollbackDetector) { rollbackDetector = detector }
 
-    func recordRollback(to cluster: Cluster, at now: Moment, ttl: Duration, reclaimDeadline: Moment?) {
-        rollbackDetector.recordRollback(to: cluster, at: now, ttl: ttl, reclaimDeadline: reclaimDeadline)
+    func recordRollback(
+        to cluster: Cluster, at now: Moment, ttl: Duration, reclaimDeadline: Moment?, ownData: ControlData?
+    ) {
+        rollbackDetector.recordRollback(
+            to: cluster, at: now, ttl: ttl, reclaimDeadline: reclaimDeadline, ownData: ownData)
     }
 
     func recordRollbackRepair() { rollbackDetector.recordKeysRewritten() }

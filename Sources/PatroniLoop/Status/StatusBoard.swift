@@ -112,6 +112,9 @@ final class StatusBoard {
         if cluster.current != nil, let sync = cluster.rollbackDetector.rollback?.syncBeforeRollback, !sync.isEmpty {
             snapshot.syncBeforeDCSRestore = sync
         }
+        if cluster.rollbackDetector.reconciledPlans != nil {
+            snapshot.replacedData = cluster.lastKnown.flatMap(ReplacedData.init(in:))
+        }
         snapshot.lastDivergedWAL = lostWAL
         snapshot.lastCancelledSwitchover = cancelledSwitchover
         snapshot.lastClusterWithLeader = cluster.lastWithLeader

@@ -73,6 +73,7 @@ package enum StatusPage {
         if let restart = snapshot.scheduledRestart { out["scheduled_restart"] = .object(restart.json) }
         if snapshot.isUnconfirmedClone { out["unconfirmed_clone"] = true }
         if let sync = snapshot.syncBeforeDCSRestore { out["sync_before_dcs_restore"] = .object(sync.json) }
+        if let replaced = snapshot.replacedData { out[ReplacedData.statusPageKey] = try? JSON(encoding: replaced) }
         if snapshot.hasWatchdogFailed { out["watchdog_failed"] = true }
         if !snapshot.slotProblems.isEmpty {
             let problems = snapshot.slotProblems.sorted { $0.key < $1.key }

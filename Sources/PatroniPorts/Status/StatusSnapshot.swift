@@ -80,6 +80,7 @@ package struct StatusSnapshot: Sendable, Hashable {
     package var isUnconfirmedClone = false
     /// The `/sync` value from before a DCS restore, until a leader has rewritten the key.
     package var syncBeforeDCSRestore: SyncState?
+    package var replacedData: ReplacedData?
     package var lastCancelledSwitchover: CancelledSwitchover?
 
     /// Sealed failover counters since the agent started.

@@ -2,6 +2,7 @@
 
 import PatroniConfiguration
 import PatroniDCS
+import PatroniDCSCore
 import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
@@ -13,6 +14,8 @@ struct EtcdAdmin: Sendable {
     private let http: HTTPTransport
     /// The client URLs that are queried for the member list.
     private let seedURLs: [String]
+    /// It is confirmed immediately before each change of the membership.
+    var claim: OperationClaim?
 
     init(_ host: Host, seedURLs: [String]) throws(NodeError) {
         var tls = ClientTLSSettings()
@@ -161,6 +164,7 @@ struct EtcdAdmin: Sendable {
                 try await EtcdSnapshots(host: host).take(from: try healthyVoterURL(in: before), before: "join")
             }
             hasSnapshot = true
+            try await claim?.require()
             let body: JSONObject = ["peerURLs": [.string(host.layout.etcdPeerURL(at: address))], "isLearner": true]
             let rows =
                 try await post(to: try healthyVoterURL(in: before), path: "cluster/member/add", body: body)["members"]?
@@ -185,6 +189,7 @@ struct EtcdAdmin: Sendable {
                         + "to connect to port \(host.layout.ports.etcdPeers) on this node.")
             }
             guard member.isLearner else { return current }
+            try await claim?.require()
             try await post(
                 to: try healthyVoterURL(in: current), path: "cluster/member/promote", body: ["ID": .string(member.id)])
             throw NodeError("the etcd member on this node has not yet been promoted from learner to voting member")
@@ -203,6 +208,7 @@ struct EtcdAdmin: Sendable {
             if !hasSnapshot { try await EtcdSnapshots(host: host).take(from: other, before: "removal") }
             hasSnapshot = true
             try await transferLeadership(from: member, in: current)
+            try await claim?.require()
             if !member.name.isEmpty {
                 try await recordDeparture(ofNode: member.name, hasDeparted: true, etcdURL: other)
             }

@@ -34,7 +34,9 @@ struct RotationProcedure: Sendable {
                     let other = statuses.first(where: { $0.key != node.name && $0.value.isCommandRunning })
                 {
                     isPastStaging = true
-                    throw NodeError("\"patroni rotate\" is running on \(other.key)", isPermanent: true)
+                    throw NodeError(
+                        "\"patroni rotate\" is running on \(other.key)\nHINT: Wait for that process, or terminate it if it is suspended.",
+                        isPermanent: true)
                 }
                 let decision = RotationDecision(rotationID: secrets.id, steps: steps, nodes: progress)
                 switch decision {

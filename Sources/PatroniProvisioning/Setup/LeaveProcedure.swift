@@ -101,8 +101,9 @@ struct LeaveProcedure {
         try await host.services.disableAndStop(Services.agent)
         try await removeVirtualIP()
         if !withoutContactingCluster, node.stage != .leaving, mightBeListedByOtherEtcdMembers {
-            try await claim?.require()
-            let rest = try await EtcdAdmin(host, node).removeMember(at: node.address)
+            var admin = try EtcdAdmin(host, node)
+            admin.claim = claim
+            let rest = try await admin.removeMember(at: node.address)
             if let advice = EtcdClusterStatus.voterCountWarning(voters: rest.voters.count) { host.printLine(advice) }
         }
     }

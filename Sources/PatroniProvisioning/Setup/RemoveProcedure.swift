@@ -53,8 +53,9 @@ struct RemoveProcedure: Sendable {
     private func remove(_ members: [EtcdClusterStatus.Member], under claim: OperationClaim? = nil)
         async throws(NodeError)
     {
+        var admin = admin
+        admin.claim = claim
         for member in members {
-            try await claim?.require()
             let rest = try await admin.removeMember(at: member.address)
             host.printLine(
                 """

@@ -91,7 +91,7 @@ struct SetupProcedure {
         let steps = SetupPlan.Step.allCases
         while var plan = node.unfinishedSetupPlan, steps.prefix(while: { $0 != end }).contains(plan.nextStep) {
             try await claim?.require()
-            try await performNextStep(plan)
+            try await performNextStep(plan, under: claim)
             guard let next = steps.drop(while: { $0 != plan.nextStep }).dropFirst().first else { break }
             plan.nextStep = next
             node.stage = .settingUp(plan)
@@ -99,11 +99,11 @@ struct SetupProcedure {
         }
     }
 
-    private func performNextStep(_ plan: SetupPlan) async throws(NodeError) {
+    private func performNextStep(_ plan: SetupPlan, under claim: OperationClaim?) async throws(NodeError) {
         let database = InitialDatabase(host: host, plan: plan)
         switch plan.nextStep {
         case .certificates: try await writeCertificates(plan)
-        case .etcd: if node.runsEtcd { try await startEtcd(plan) }
+        case .etcd: if node.runsEtcd { try await startEtcd(plan, under: claim) }
         case .roles: if plan.adoptsExistingServer { try await database.addRoles() }
         case .database:
             guard node.role != .witness else { return }
@@ -164,9 +164,10 @@ struct SetupProcedure {
         return etcdStatus.hasQuorum && etcdStatus.member(at: node.address) == nil
     }
 
-    private func startEtcd(_ plan: SetupPlan) async throws(NodeError) {
+    private func startEtcd(_ plan: SetupPlan, under claim: OperationClaim?) async throws(NodeError) {
         if plan.stopsUnusedDebianEtcd { try await host.services.disableAndStop("etcd.service") }
-        let admin = try EtcdAdmin(host, node)
+        var admin = try EtcdAdmin(host, node)
+        admin.claim = claim
         var others: [EtcdClusterStatus.Member] = []
         if await hasStaleEtcdData(admin) {
             try await host.services.stop(Services.etcd)

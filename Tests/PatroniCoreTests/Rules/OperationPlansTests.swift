@@ -42,7 +42,9 @@ import Testing
     }
 
     /// Returns the detector of an agent that saw `before`, was restarted, and then read `restored`.
-    private func detector(from before: Cluster, to restored: Cluster, isLeader: Bool = false) throws
+    private func detector(
+        from before: Cluster, to restored: Cluster, isLeader: Bool = false, ownData: ControlData? = nil
+    ) throws
         -> DCSRollbackDetector
     {
         var previous = DCSRollbackDetector()
@@ -51,9 +53,19 @@ import Testing
         var detector = DCSRollbackDetector(lastSeen: try #require(saved))
         #expect(!detector.hasSeenNewerState(than: before, ClusterSettings()))
         #expect(detector.hasSeenNewerState(than: restored, ClusterSettings()))
-        detector.recordRollback(to: restored, at: .start, ttl: .seconds(30), reclaimDeadline: isLeader ? .start : nil)
+        detector.recordRollback(
+            to: restored, at: .start, ttl: .seconds(30), reclaimDeadline: isLeader ? .start : nil, ownData: ownData)
         detector.observe(detector.correctingPlans(in: restored), me: "beta", at: .start, ClusterSettings())
         return detector
+    }
+
+    @Test(arguments: [true, false]) func `an empty DCS makes only a member with replaced data forget a commit`(
+        isReplaced: Bool
+    ) throws {
+        let (before, empty) = (cluster(nil, Self.upgrade(.done), version: 5), Cluster(keys: [:]))
+        let control = ControlData(systemIdentifier: isReplaced ? .foreign : .ours, state: .inArchiveRecovery)
+        let plans = try detector(from: before, to: empty, ownData: control).correctingPlans(in: empty)
+        #expect(plans.upgrade == (isReplaced ? nil : Self.upgrade(.done)))
     }
 
     /// The plan that the member saw last, the plan in the backup, and the plan that applies.

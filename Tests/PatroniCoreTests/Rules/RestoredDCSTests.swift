@@ -89,6 +89,30 @@ extension Observation {
             world: { $0.peers = [.silent("alpha"), witness(at: 100)] }, fires: "leader-race/healthiest",
             doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
+            "a member that was down learns of an upgrade from another member", election.listing("alpha", "beta"),
+            world: {
+                $0.peers = [
+                    .silent("alpha"),
+                    .standby("gamma", at: 50).with { $0.replacedData = .init(systemIdentifiers: [.ours]) },
+                ]
+            },
+            fires: "leader-race/replacement-reported-by-peer", then: .settles(.dataPredatesMajorUpgrade)),
+        Row(
+            "or of a restore", election.listing("alpha", "beta"),
+            world: {
+                $0.peers = [
+                    .silent("alpha"),
+                    .standby("gamma", at: 50).with { $0.replacedData = .init(beforeTimeline: Timeline(9)) },
+                ]
+            },
+            fires: "leader-race/replacement-reported-by-peer", then: .settles(.dataPredatesRestore)),
+        Row(
+            "but is promoted if it has the data of both", election.listing("alpha", "beta"),
+            world: {
+                let replaced = ReplacedData(systemIdentifiers: [.foreign], beforeTimeline: Timeline(1))
+                $0.peers = [.silent("alpha"), .standby("gamma", at: 50).with { $0.replacedData = replaced }]
+            }, fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
+        Row(
             "an asynchronous replica is promoted if it has all WAL of the synchronous standby", election.restored(),
             fires: "leader-race/ask-after-restore", doing: [.acquireLeaderLock, .rewriteKeysAfterDCSRestore],
             then: .settles(.rewritingKeysAfterDCSRestore)),

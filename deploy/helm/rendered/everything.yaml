@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 6be3ba611e6fc183
+# Rendered by scripts/render-charts from chart 320d3d438e6f7f48
 ---
 # Source: patroni/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1
@@ -117,6 +117,11 @@ spec:
       for: 1h
       labels: {severity: critical, scope: "batman"}
       annotations: {summary: 'batman has no recent usable backup'}
+    - alert: PatroniRestoreTestOverdue
+      expr: max by (scope) (patroni_restore_test_overdue{namespace="databases",scope="batman"}) == 1
+      for: 1h
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'batman has no recent successful restore test'}
     - alert: PatroniBackupProblem
       expr: max by (scope, name) (patroni_backup_problems{namespace="databases",scope="batman"}) > 0
       for: 30m

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 6be3ba611e6fc183
+# Rendered by scripts/render-charts from chart 320d3d438e6f7f48
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 6be3ba611e6fc183
+# Rendered by scripts/render-charts from chart 320d3d438e6f7f48
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -184,6 +184,11 @@ spec:
       for: 1h
       labels: {severity: critical, scope: "demo"}
       annotations: {summary: 'demo has no recent usable backup'}
+    - alert: PatroniRestoreTestOverdue
+      expr: max by (scope) (patroni_restore_test_overdue{namespace="databases",scope="demo"}) == 1
+      for: 1h
+      labels: {severity: warning, scope: "demo"}
+      annotations: {summary: 'demo has no recent successful restore test'}
     - alert: PatroniBackupProblem
       expr: max by (scope, name) (patroni_backup_problems{namespace="databases",scope="demo"}) > 0
       for: 30m

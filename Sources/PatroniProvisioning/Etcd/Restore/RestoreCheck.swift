@@ -31,7 +31,7 @@ struct RestoreCheck: Sendable {
         }
         if snapshot.isUpgradeUnderway {
             return
-                "cannot restore a snapshot that was taken during a major upgrade: the agents would resume that upgrade"
+                "cannot restore a snapshot that was taken during a major upgrade: it lacks the outcome of that upgrade\nHINT: Use a later snapshot."
         }
         if hasRunningPrimary || force { return nil }
         // Refuse if a running agent is not listed in the snapshot, because a leader election could start before that

@@ -120,6 +120,11 @@ spec:
       for: 1h
       labels: {severity: critical, scope: {{ $scope | quote }}}
       annotations: {summary: '{{ $scope }} has no recent usable backup'}
+    - alert: PatroniRestoreTestOverdue
+      expr: max by (scope) (patroni_restore_test_overdue{{ $ours }}) == 1
+      for: 1h
+      labels: {severity: warning, scope: {{ $scope | quote }}}
+      annotations: {summary: '{{ $scope }} has no recent successful restore test'}
     - alert: PatroniBackupProblem
       expr: max by (scope, name) (patroni_backup_problems{{ $ours }}) > 0
       for: 30m
