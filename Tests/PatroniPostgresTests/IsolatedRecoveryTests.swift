@@ -100,8 +100,10 @@ import Testing
 
             // A restore point cannot be created during the statement, so this sets the mark that the statement sets.
             try await live.sql("CREATE DATABASE hr", "UPDATE pg_database SET datconnlimit = -2 WHERE datname = 'hr'")
+            let beforeInsert = time.wallTime
             let duringDrop = try await live.insert(1)
             let alreadyInvalid = try await live.recovery().run(try await live.plan(duringDrop)) { _ in }
+            #expect(try #require(alreadyInvalid.lastTransaction) > beforeInsert)
             #expect(alreadyInvalid.summary.contains("\"hr\" is unusable"))
             try await live.sql("DROP DATABASE hr")
             await expectError("\"hr\" is unusable") { try await live.rows(at: duringDrop) }

@@ -76,7 +76,8 @@ package struct Recovery: Sendable {
                 hint: "Choose a time before the statement began, or after it committed.")
         }
         return RecoveryResult(
-            timeline: timeline, forkLSN: fork, lastTransaction: last.flatMap { WallTime(text: String($0)) },
+            timeline: timeline, forkLSN: fork,
+            lastTransaction: preferred.lastTransaction ?? last.flatMap { WallTime(text: String($0)) },
             databases: try await server.query(
                 "SELECT datname::text FROM pg_catalog.pg_database WHERE datallowconn AND datconnlimit > -2 ORDER BY 1"),
             invalidDatabases: invalid, sourceParameters: try await server.parameters(recordedIn: sourceControlDirectory)

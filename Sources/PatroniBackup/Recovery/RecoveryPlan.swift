@@ -22,6 +22,8 @@ package struct RecoveryPlan: Sendable, Hashable, Codable {
     var tablespaces: [String: String] = [:]
     /// Facts that the operator should know before the recovery starts.
     package var notices: [String] = []
+    /// When the transaction at the stop point ended. PostgreSQL logs only the time of the one before it.
+    var lastTransaction: WallTime?
     /// See ``PgBackRest/repositoryKey``.
     var repositoryKey: Int?
     /// Plans that reach the same stop point from other backups, in order of preference.
@@ -31,6 +33,7 @@ package struct RecoveryPlan: Sendable, Hashable, Codable {
 
     private enum CodingKeys: String, CodingKey {
         case target, size, timeline, tablespaces, notices, fallbacks
+        case lastTransaction = "last_transaction"
         case repositoryKey = "repository"
         case acceptedInvalidDatabases = "accepted_invalid_databases"
         case backupLabel = "backup"

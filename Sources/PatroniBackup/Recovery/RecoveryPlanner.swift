@@ -161,7 +161,9 @@ struct RecoveryPlanner {
     private func plan(for target: RestoreTarget, in range: WALRange, endingWith last: WALEvent?) -> RecoveryPlan {
         let end = range.backup.endLSN(segmentSize)
         guard let last, last.lsn >= end else { return plan(for: target, in: range, stoppingAt: end, isIncluded: false) }
-        return plan(for: target, in: range, stoppingAt: last.lsn, isIncluded: true)
+        var plan = plan(for: target, in: range, stoppingAt: last.lsn, isIncluded: true)
+        plan.lastTransaction = last.transactionTime
+        return plan
     }
 
     /// Uses the newest backup without page errors from which the WAL is complete. The others become the fallbacks.
