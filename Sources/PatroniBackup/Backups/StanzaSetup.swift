@@ -30,11 +30,14 @@ package struct MemberBackupCheck: Sendable, Hashable, Codable {
     package var isArchiveModeOn: Bool
     /// Whether the agent and PostgreSQL already use the proposed settings, apart from a pending restart.
     package var isApplied: Bool
+    /// Whether the member has a passphrase. Nil with an operator's own configuration, and from an earlier release.
+    package var isEncrypted: Bool?
 
     private enum CodingKeys: String, CodingKey {
         case stanzaIdentity = "stanza_identity"
         case isArchiveModeOn = "archive_mode"
         case isApplied = "applied"
+        case isEncrypted = "encrypted"
     }
 }
 
@@ -78,7 +81,8 @@ struct StanzaSetup: Sendable {
         return MemberBackupCheck(
             stanzaIdentity: identity, isArchiveModeOn: isOn,
             isApplied: member.backup.shared == stanza.settings && usesCommand
-                && (stanza.configuration == nil || member.backup.ownerID == ownerID))
+                && (stanza.configuration == nil || member.backup.ownerID == ownerID),
+            isEncrypted: stanza.configuration.map { _ in member.backup.credentials.passphrase != nil })
     }
 
     /// Creates the stanza unless it exists, and claims it. This member must be the primary.

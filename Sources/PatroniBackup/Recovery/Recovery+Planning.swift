@@ -97,6 +97,12 @@ extension Recovery {
                 for: source, database, backups: backups, newestTimeline: flush?.segment.timeline)
             plan = try await planner.plan(to: target, timeline: timeline)
         } catch {
+            var error = error
+            if let only = info.backups.first(where: { $0.label == label }) {
+                error = BackupError(
+                    "with only backup \(only.label) of timeline \(only.stopSegment.timeline), \(error.message)",
+                    hint: "Omit --backup, or specify that backup's timeline with --timeline.")
+            }
             throw archiveProblem.map { BackupError("\(error.message); \($0.message)", hint: $0.hint) } ?? error
         }
         if let archiveProblem { plan.notices.append("WARNING: \(archiveProblem.message)") }

@@ -64,7 +64,7 @@ package actor RestoreVerifier {
     }
 
     /// Starts a verification, or returns the running one if it has the same arguments. Returns nil if another is running.
-    /// A nil `request` stands for the existing copy, or otherwise for the end of the archive.
+    /// A nil `request` stands for the existing copy, or in a test for the end of the archive.
     package func start(_ request: RestoreRequest?, keepsCopy: Bool) -> VerificationStatus? {
         if let job, job.status.state == .running {
             return job.keepsCopy == keepsCopy && (job.request == request || request == nil) ? poll() : nil
@@ -177,7 +177,9 @@ package actor RestoreVerifier {
             progress(record.summary)
             return try await copy.start(record, user: user)
         }
-        let request = request ?? RestoreRequest(to: .latest)
+        guard let request else {
+            throw BackupError("there is no copy", hint: "To create one, specify a target with --to or --before.")
+        }
         let result = try await recover(request, in: copy.recovery, usesFallbacks: true, context, progress)
         let record = RestoredCopy.Record(
             request: request, summary: result.summary, librarySettings: await copy.recovery.effectiveLibrarySettings())

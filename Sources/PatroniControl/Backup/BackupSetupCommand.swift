@@ -68,6 +68,9 @@ struct BackupSetupCommand: ControlCommand {
         let isNew = checks[leader.name]?.stanzaIdentity == nil
         if !isNew { try Self.requireSameStanza(checks, in: view, settings) }
         session.terminal.printLine(Self.plan(settings, view, createsStanza: isNew, restarts: needsRestart))
+        if isNew, checks[leader.name]?.isEncrypted == false {
+            session.terminal.printLine("The stanza will not be encrypted, because backup.passphrase is not set.")
+        }
         if takeOver, !isNew {
             session.terminal.printLine(
                 "WARNING: If the stanza's previous owner is still running, it stops archiving WAL within five minutes.")

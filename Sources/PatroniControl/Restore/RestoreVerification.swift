@@ -8,7 +8,7 @@ import PatroniPorts
 import PatroniSupport
 
 struct RestoreVerification {
-    /// Nil stands for the existing copy, or otherwise for the end of the archive.
+    /// Nil stands for the existing copy, or in a test for the end of the archive.
     let request: RestoreRequest?
     let keepsCopy: Bool
     /// The member that runs the verification, or nil to prefer a replica.
@@ -33,10 +33,8 @@ struct RestoreVerification {
                 ? "its agent does not support this command" : "\(response.text.prefix(200)) (HTTP \(response.status))"
             throw .failed("could not start the verification on \(member.name): \(reason)")
         }
-        let activity =
-            (keepsCopy ? "Providing a copy restored" : "Verifying a restore") + (request.map { " to \($0)" } ?? "")
-        session.terminal.printLine(
-            "\(request == nil ? "Providing a copy" : activity) on \(member.name). The cluster is not changed.")
+        let activity = request.map { "\(keepsCopy ? "Restoring a copy" : "Verifying a restore") to \($0)" }
+        session.terminal.printLine("\(activity ?? "Starting the existing copy") on \(member.name). The cluster is not changed.")
         var printed = 0
         while true {
             for line in status.progress.dropFirst(printed) {
@@ -122,8 +120,8 @@ struct RestoreVerification {
                 response.isSuccess || response.status == 404
             else { continue }
             if let status = try? response.json?.decoded(VerificationStatus.self), status.id == id { return status }
-            throw .failed("verification was interrupted: the agent on \(member.name) has restarted")
+            throw .failed("\(keepsCopy ? "the recovery" : "verification") was interrupted: the agent on \(member.name) has restarted")
         }
-        throw .failed("verification was interrupted: \(member.name) is not responding")
+        throw .failed("\(keepsCopy ? "the recovery" : "verification") was interrupted: \(member.name) is not responding")
     }
 }

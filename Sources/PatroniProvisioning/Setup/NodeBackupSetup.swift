@@ -85,7 +85,7 @@ struct NodeBackupSetup {
         plan.settings.set(["repository": .string(text)], at: Self.sectionPath)
         plan.settings.set(.string(BackupSettings.makeOwnerID()), at: ["bootstrap", "dcs", BackupSettings.ownerKey])
         return [
-            "archive WAL to \(text), take a backup now and every day at \(settings.hour.zeroPadded(2)):00 UTC",
+            "archive WAL to \(text) (\(credentials.passphrase == nil ? "not " : "")encrypted), take a backup now and every day at \(settings.hour.zeroPadded(2)):00 UTC",
             "keep the backups that a recovery within the last \(settings.keepDays) days needs",
         ]
     }
