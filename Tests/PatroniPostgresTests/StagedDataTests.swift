@@ -98,6 +98,27 @@ import Testing
         }
     }
 
+    @Test(arguments: [true, false]) func `only the primary removes the files of a failed backup`(isPrimary: Bool)
+        async throws
+    {
+        var template = Array("/tmp/repository-XXXXXX".utf8CString)
+        let root = FilePath(String(cString: try #require(mkdtemp(&template))))
+        defer { try? FileTree.remove(root) }
+        let backups = root.appending("backup/shop")
+        for name in [
+            "20261F/backup.manifest", "20262F/pg_data", "backup.history/2026/20262F.manifest.zst", "20263F/pg_data",
+        ] {
+            try FileTree.create(backups.appending(name))
+        }
+        await #expect(throws: BackupError.self) {
+            try await RepositoryDirectory(path: root, stanza: "shop") { isPrimary }.guardBackup(needing: .zero) {
+                () throws(BackupError) in throw BackupError("failed", exitStatus: 1)
+            }
+        }
+        let remaining = try FileReading.entryNames(in: backups).sorted()
+        #expect(remaining == ["20261F", "20262F"] + (isPrimary ? [] : ["20263F"]) + ["backup.history"])
+    }
+
     /// Each obstacle makes one step of the swap fail, which leaves the same state as a crash before that step.
     @Test(arguments: ["space/data-timeline-1/PG_15_1/x", "data.restore/link/x", "data.restore/new-wal/x"])
     func `an interrupted swap is completed from its record`(obstacle: String) throws {

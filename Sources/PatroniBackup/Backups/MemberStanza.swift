@@ -90,7 +90,10 @@ struct MemberStanza: Sendable {
             // New data might compress better, so only a database that has shrunk changes the estimate.
             size = ByteCount(Int64(Double(lastFull.storedSize.bytes) * min(growth, 1)))
         }
-        try await RepositoryDirectory(path: path, stanza: settings.stanza).guardBackup(needing: size) {
+        let directory = RepositoryDirectory(path: path, stanza: settings.stanza) {
+            (try? await PrimaryState(of: postgres)) != nil
+        }
+        try await directory.guardBackup(needing: size) {
             () throws(BackupError) in try await runBackup(type, onProgress)
         }
     }

@@ -8,40 +8,55 @@ import SystemPackage
 struct RepositoryDirectory: Sendable {
     let path: FilePath
     let stanza: String
+    /// Returns whether this member is still the primary. Otherwise the next leader might be resuming the backup.
+    let isPrimary: @Sendable () async -> Bool
 
     /// pgBackRest's exit status if another process is taking a backup.
     private static let lockErrorStatus: Int32 = 50
+    private static let discardedPrefix = "patroni-discarded-"
 
     /// Runs a backup that is expected to need `size`. If it fails, its files are removed.
     func guardBackup(needing size: ByteCount, _ backUp: @escaping @Sendable () async throws(BackupError) -> Void)
         async throws(BackupError)
     {
-        let reserve = try await offPool { () throws(BackupError) in
-            let reserve = DiskReserve(for: [path])
-            if (try? reserve.requireRoom(for: size, hint: "")) == nil { removeIncompleteBackups() }
-            try reserve.requireRoom(for: size, hint: "Enlarge the repository's volume, or expire old backups.")
-            return reserve
+        let reserve = await offPool { DiskReserve(for: [path]) }
+        func requireRoom() async throws(BackupError) {
+            try await offPool { () throws(BackupError) in
+                try reserve.requireRoom(
+                    for: size,
+                    hint: "Enlarge the repository's volume, or expire old backups as described in backups.md.")
+            }
+        }
+        if (try? await requireRoom()) == nil {
+            await cleanUp()
+            try await requireRoom()
         }
         do { try await reserve.protect(from: "the backup", time: SystemClock(), backUp) } catch {
-            // After a cancellation, the next leader might already be writing a backup.
-            if !Task.isCancelled, error.exitStatus != Self.lockErrorStatus {
-                await offPool { removeIncompleteBackups() }
-            }
+            if error.exitStatus != Self.lockErrorStatus { await cleanUp() }
             throw error
         }
     }
 
-    /// A backup is complete once it has its manifest. A listed backup whose manifest is lost is kept. This call blocks.
-    private func removeIncompleteBackups() {
+    /// The directories are renamed first, because their deletion can outlast this member's leadership.
+    private func cleanUp() async {
+        guard await isPrimary(), !Task.isCancelled else { return }
         let backups = path.appending("backup/\(stanza)")
-        let history = backups.appending("backup.history")
-        for label in (try? FileReading.entryNames(in: backups)) ?? [] where label.first?.isNumber == true {
-            let completed = (try? FileReading.entryNames(in: history.appending(String(label.prefix(4))))) ?? []
-            guard !completed.contains(where: { $0.hasPrefix(label + ".manifest") }),
-                let files = try? FileReading.entryNames(in: backups.appending(label)),
-                !files.contains("backup.manifest")
-            else { continue }
-            try? FileTree.remove(backups.appending(label))
+        await offPool {
+            for label in incompleteBackups(in: backups) {
+                try? DurableFile.move(backups.appending(label), to: backups.appending(Self.discardedPrefix + label))
+            }
+            for name in (try? FileReading.entryNames(in: backups)) ?? [] where name.hasPrefix(Self.discardedPrefix) {
+                try? FileTree.remove(backups.appending(name))
+            }
+        }
+    }
+
+    /// A backup is complete once it has its manifest. A listed backup whose manifest is lost is kept. This call blocks.
+    private func incompleteBackups(in backups: FilePath) -> [String] {
+        ((try? FileReading.entryNames(in: backups)) ?? []).filter { label in
+            let completed = try? FileReading.entryNames(in: backups.appending("backup.history/\(label.prefix(4))"))
+            return label.first?.isNumber == true && completed?.contains { $0.hasPrefix(label + ".manifest") } != true
+                && (try? FileReading.entryNames(in: backups.appending(label)))?.contains("backup.manifest") == false
         }
     }
 }

@@ -171,7 +171,10 @@ struct BackupSetupCommand: ControlCommand {
                 backup every \(settings.fullEveryDays) days
                 """)
         }
-        if settings.verifyEveryDays > 0 { steps.append("test a restore every \(settings.verifyEveryDays) days") }
+        if settings.verifyEveryDays > 0 {
+            steps.append(
+                "test a restore every " + (settings.verifyEveryDays == 1 ? "day" : "\(settings.verifyEveryDays) days"))
+        }
         if settings.repository != nil {
             steps.append("delete backups and WAL that no recovery within the last \(settings.keepDays) days needs")
         }

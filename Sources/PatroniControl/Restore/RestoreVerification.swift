@@ -31,10 +31,14 @@ struct RestoreVerification {
             let reason =
                 response.status == 501
                 ? "its agent does not support this command" : "\(response.text.prefix(200)) (HTTP \(response.status))"
-            throw .failed("could not start the verification on \(member.name): \(reason)")
+            let hint =
+                "\nHINT: If it is restoring a copy, run \"patronictl restore --copy\" to monitor it, or cancel it with --delete-copy."
+            throw .failed(
+                "could not start the verification on \(member.name): \(reason)\(response.status == 409 ? hint : "")")
         }
         let activity = request.map { "\(keepsCopy ? "Restoring a copy" : "Verifying a restore") to \($0)" }
-        session.terminal.printLine("\(activity ?? "Starting the existing copy") on \(member.name). The cluster is not changed.")
+        session.terminal.printLine(
+            "\(activity ?? "Starting the existing copy") on \(member.name). The cluster is not changed.")
         var printed = 0
         while true {
             for line in status.progress.dropFirst(printed) {
@@ -120,8 +124,11 @@ struct RestoreVerification {
                 response.isSuccess || response.status == 404
             else { continue }
             if let status = try? response.json?.decoded(VerificationStatus.self), status.id == id { return status }
-            throw .failed("\(keepsCopy ? "the recovery" : "verification") was interrupted: the agent on \(member.name) has restarted")
+            throw .failed(
+                "\(keepsCopy ? "the recovery" : "verification") was interrupted: the agent on \(member.name) has restarted"
+            )
         }
-        throw .failed("\(keepsCopy ? "the recovery" : "verification") was interrupted: \(member.name) is not responding")
+        throw .failed(
+            "\(keepsCopy ? "the recovery" : "verification") was interrupted: \(member.name) is not responding")
     }
 }
