@@ -24,7 +24,9 @@ def overtake(node: Machine, command: str, other: Machine) -> None:
         for stopped in (pid, process.pid):
             os.kill(stopped, signal.SIGCONT)
     output = process.communicate(timeout=120)[0]
-    expect(process.returncode == 1 and 'has lost its claim' in output, f'{command} has continued without its claim: {output}')
+    # A request that was in progress times out instead. The caller checks that the membership is unchanged.
+    has_stopped = 'has lost its claim' in output or 'timed out' in output
+    expect(process.returncode == 1 and has_stopped, f'{command} has continued without its claim: {output}')
     say(f'the suspended command on {node.name} has stopped')
 
 
