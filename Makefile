@@ -75,9 +75,9 @@ test: install-dependencies test-lab build-tests ## all tests: rules, rooms, real
 	@scripts/install-consul
 	@scripts/install-zookeeper
 	@scripts/install-postgres 17 $${FOLDER:-/var/tmp/postgres-versions}/17 > /dev/null || echo "the major upgrade test will fail"
-	scripts/side-by-side $(CLUSTERS) '--filter PatroniDCSTests' \
+	scripts/side-by-side $(CLUSTERS) '--filter PatroniDCSTests|IsolatedRecoveryTests' \
 	    '--skip IntegrationTests --skip PatroniPostgresTests --skip PatroniDCSTests --skip PatroniControlTests' \
-	    '--filter PatroniControlTests|PatroniPostgresTests'
+	    '--filter PatroniControlTests|PatroniPostgresTests --skip IsolatedRecoveryTests'
 
 test-lab: install-dependencies ## the tests of harness/lab, with real etcd and PostgreSQL
 	PYTHONPATH=harness python3 -B -m unittest discover -s Tests/Lab
