@@ -37,7 +37,9 @@ extension APIHandler {
             guard let stored = try await readCluster().configuration else { return .errorPage(503) }
             var values = stored.values
             let isNew = values.apply(patch: changes)
-            if let problem = DynamicSettings.rejectionReason(values, replacing: stored.values) {
+            if let problem = DynamicSettings.rejectionReason(values, replacing: stored.values)
+                ?? DynamicSettings.recordProblem(in: values, replacing: stored.values)
+            {
                 return .text(400, problem)
             }
             let outcome: WriteOutcome =

@@ -29,7 +29,9 @@ import Testing
         ("2026-10-25 02:30 CEST", "2026-10-25 02:30:00+02:00", false),
         ("2026-07-01 03:14 america/new_york", "2026-07-01 03:14:00-04:00", false),
         ("10 minutes ago", "2026-12-17 12:50:00+01:00", false), ("1h 30min ago", "2026-12-17 11:30:00+01:00", false),
-        ("xid:4294968296", "xid:1000", false), ("May 5 2026 release", "name:May 5 2026 release", false),
+        ("Dec 17 03:14:07", "2026-12-17 03:14:07+01:00", true),
+        ("2026-12-17 03:14:07.5 -0500 EST", "2026-12-17 03:14:07.500000-05:00", false),
+        ("xid:4294968296", "xid:4294968296", false), ("May 5 2026 release", "name:May 5 2026 release", false),
     ])
     func `a target has one canonical form`(text: String, canonical: String, assumesZone: Bool) throws {
         let input = try parse(text)
@@ -43,7 +45,8 @@ import Testing
         ("2026-12-17 03:14 IST", "ambiguous"), ("2026-07-01 03:14 CET", "ambiguous"),
         ("2026-12-17 03:14 CEST", "unknown"),
         ("2026-12-17 03:14 Europe/../Paris", "unknown"), ("10 ms ago", "invalid"), ("1 month ago", "invalid"),
-        ("xid:2", "invalid"), ("1234", "invalid"), ("Dec 17 03:14", "invalid"), ("0/xyz", "invalid"), ("", "invalid"),
+        ("xid:2", "invalid"), ("1234", "invalid"), ("Dec 18 03:14", "in the future"), ("0/xyz", "invalid"),
+        ("", "invalid"),
         ("name:", "invalid"), (String(repeating: "n", count: 64), "invalid"),
     ])
     func `an unclear target is refused`(text: String, words: String) {

@@ -89,6 +89,35 @@ import Testing
         }
     }
 
+    @Test func `a timeline selects the commits that a failover has lost, and a foreign history is refused`()
+        async throws
+    {
+        try await withServer { server in
+            let live = try await ArchivingServer(server)
+            try await live.backUp()
+            try await live.insert(1)
+            try await live.stop()
+            try await live.shell("cp -a data replica")
+            _ = try await server.start()
+            let lost = try await live.insert(2)
+            try await live.insert(3)
+            try await live.stop()
+            try await live.shell("rm -r data; mv replica data")
+            try await live.promote()
+            try await live.insert(4)
+
+            let recovery = live.recovery()
+            #expect(try await live.plan(lost).notices.contains { $0.contains("use --timeline 1") })
+            let plan = try await recovery.plan(to: lost, timeline: Timeline(1), primary: live.connection)
+            _ = try await recovery.run(plan) { _ in }
+            #expect(
+                try await recovery.server().query("SELECT n::text FROM t ORDER BY 1", in: "postgres") == ["1", "2"])
+
+            try await live.shell("sed -i -E 's,(/[0-9A-F]*)[0-9A-F]{2},\\1F8,' repo/archive/test/*/00000002.history")
+            await expectError("another cluster has archived") { try await live.plan(.latest) }
+        }
+    }
+
     @Test func `a target before DROP DATABASE has the database, and a target during it is refused`() async throws {
         try await withServer { server in
             let live = try await ArchivingServer(server)
@@ -117,7 +146,7 @@ import Testing
             try await live.insert(1)
             try await live.backUp(["--type=full"])
             try await live.sql("BEGIN", "SAVEPOINT s", "INSERT INTO t VALUES (2)", "COMMIT", "INSERT INTO t VALUES (3)")
-            let xid = try #require(try await live.sql("SELECT xmin FROM t WHERE n = 2").flatMap { UInt32($0) })
+            let xid = try #require(try await live.sql("SELECT xmin FROM t WHERE n = 2").flatMap { UInt64($0) })
             let labels = try await live.repository.info().backups.map(\.label)
             try await live.shell("find repo/backup/test/\(labels[1]) -type f ! -name 'backup.manifest*' -delete")
             #expect(try await live.rows(at: .transaction(xid, isIncluded: true)) == [1, 2])
@@ -127,6 +156,34 @@ import Testing
             await expectError("could not find a commit") {
                 try await live.plan(.transaction(xid + 1000, isIncluded: true))
             }
+            await expectError("another epoch") { try await live.plan(.transaction(xid + 1 << 32, isIncluded: true)) }
+
+            try await live.shell("echo damaged > repo/backup/test/\(labels[1])/backup.manifest")
+            #expect(try await live.plan(.latest).notices.contains { $0.contains("an older backup will be used") })
+            var verification = live.recovery()
+            verification.usesFallbacks = false
+            await expectError("could not parse the manifest") { try await verification.plan(to: .latest, primary: nil) }
+        }
+    }
+
+    @Test func `a copy survives an unreadable record, and a failed start reports its cause`() async throws {
+        try await withServer { server in
+            let live = try await ArchivingServer(server)
+            try await live.backUp()
+            let copy = RestoredCopy(recovery: live.recovery())
+            _ = try await copy.recovery.run(try await live.plan(.latest)) { _ in }
+            var record = RestoredCopy.Record(request: RestoreRequest(to: .latest), summary: "", librarySettings: [:])
+            try await copy.keep(record, database: "postgres")
+            #expect(try await !copy.removeIfIncomplete())
+
+            try await copy.recovery.workspace.write("{", to: copy.recovery.workspace.path.appending("copy"))
+            await expectError("--delete-copy") { try await copy.removeIfIncomplete() }
+            #expect(try await copy.start(record, user: "postgres").contains("psql"))
+            try await copy.recovery.workspace.terminateProcesses()
+            record.librarySettings = ["shared_preload_libraries": "missing"]
+            await expectError("could not access file") { try await copy.start(record, user: "postgres") }
+            try await copy.remove()
+            #expect(!FileReading.exists(copy.recovery.directory))
         }
     }
 
@@ -152,6 +209,12 @@ import Testing
             #expect(try await live.rows(at: beforeCreation) == [1])
             let external = try ExternalDirectory.all(of: recovery.directory).map(\.path)
             #expect(external == [live.directory.appending("a").appending(recovery.directory.fileName)])
+            await expectError("a tablespace was created") { try await live.plan(afterCreation) }
+            try await recovery.remove()
+            try await live.shell("(\(listing)) | diff before - >&2")
+            // A tablespace that no longer exists is noticed only by the replay.
+            try await live.sql("ALTER TABLE t SET TABLESPACE a", "DROP TABLESPACE c", "CHECKPOINT")
+            try await live.shell("(\(listing)) > before")
             await expectError("a tablespace was created") { try await live.rows(at: afterCreation) }
             try await recovery.remove()
             let onNewNode = live.recovery(isNextToLiveData: false)

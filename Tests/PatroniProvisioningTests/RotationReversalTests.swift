@@ -62,4 +62,12 @@ struct RotationReversalTests {
             #expect(values["ttl"] == 20 && RotationRecord(dynamicConfiguration: values).retired == ["a", "b"])
         }
     }
+
+    @Test(arguments: [[:], [BackupSettings.ownerKey: "own"]] as [JSONObject])
+    func `another cluster's backup owner cannot be imported`(stored: JSONObject) {
+        let foreign: JSONObject = [BackupSettings.ownerKey: "foreign"]
+        #expect(DynamicSettings.preservingRecords(in: foreign, replacing: stored) == stored)
+        #expect(DynamicSettings.recordProblem(in: foreign, replacing: stored) != nil)
+        #expect(DynamicSettings.recordProblem(in: stored, replacing: stored) == nil)
+    }
 }

@@ -186,7 +186,8 @@ package actor BackupService {
         }
         if !hasOwner { try await ownership.claim() }
         let database = try stanza.currentDatabase(in: info)
-        let restoreTest = try await stanza.restoreTestRecord(in: database)
+        // An unreadable record does not prevent a backup. An old one still causes the alert.
+        let restoreTest = (try? await stanza.restoreTestRecord(in: database)) ?? observed.restoreTest
         var schedule = BackupSchedule(
             settings: stanza.settings, backups: info.backups(of: database), lineage: primary.lineage,
             restoredTimeline: cluster?.restore?.switches.last?.timeline)

@@ -119,11 +119,7 @@ struct MemberStanza: Sendable {
                         return .object(fields)
                     }
                 }
-            } catch {
-                errors.append(
-                    repository.repositoryKey.map { BackupError("repo\($0): \(error.message)", hint: error.hint) }
-                        ?? error)
-            }
+            } catch { errors.append(error.attributed(to: repository)) }
         }
         if lists.isEmpty, let first = errors.first { throw first }
         if !errors.isEmpty { lists["errors"] = errors.map { .string($0.message) } }

@@ -97,12 +97,14 @@ package struct PgBackRest: Sendable, Hashable {
     /// Returns one value for each configured repository, in pgBackRest's order of priority.
     func repositories() async throws(BackupError) -> [PgBackRest] {
         let keys = try StanzaInfo.repositoryKeys(in: try await run("info", ["--output=json"]))
-        guard keys.count > 1 else { return [self] }
-        return keys.map { key in
-            var repository = self
-            repository.repositoryKey = key
-            return repository
-        }
+        return keys.count > 1 ? keys.map(reading) : [self]
+    }
+
+    /// Returns a copy that reads the repository with this number.
+    func reading(_ key: Int?) -> PgBackRest {
+        var copy = self
+        copy.repositoryKey = key
+        return copy
     }
 
     /// Returns the components of the release number, such as `[2, 55, 1]`.

@@ -10,6 +10,8 @@ struct ArchiveFlush: Sendable {
     let segment: WALSegmentName
     /// The primary's time immediately before the last commit in the archived WAL.
     let time: WallTime
+    /// The ID of that commit, including its epoch.
+    private let transactionID: UInt64
     /// The databases on the primary that an interrupted DROP DATABASE has left unusable.
     let invalidDatabases: [String]
     /// The reason why the latest WAL is not in the archive, or nil if it is.
@@ -37,7 +39,7 @@ struct ArchiveFlush: Sendable {
         let end = try await query("SELECT pg_catalog.pg_switch_wal() AS lsn")?.lsn("lsn") ?? LSN(1)
         let name = try await query("SELECT pg_catalog.pg_walfile_name($1)", [LSN(end.rawValue - 1).description])?[0]
         guard let now = commit?.time("now"), let segment = name.flatMap({ WALSegmentName($0) }) else { return nil }
-        (self.segment, time) = (segment, now)
+        (self.segment, time, transactionID) = (segment, now, commit?[0].flatMap { UInt64($0) } ?? 0)
         invalidDatabases = try await connection.query(
             RecoveryResult.invalidDatabasesQuery, by: clock.now + .seconds(30)
         )
@@ -55,12 +57,20 @@ struct ArchiveFlush: Sendable {
             if clock.now >= deadline {
                 failure = BackupError(
                     "the primary could not archive WAL segment \(segment)",
-                    hint: "Check the primary's log for errors from archive_command.")
+                    hint: "Run \"patronictl why\", and check the primary's log for errors from archive_command.")
                 break
             }
             await clock.sleep(until: clock.now + .milliseconds(200))
         }
         await connection.close()
+    }
+
+    /// The WAL has only the low 32 bits of an ID, so an ID of a distant epoch would select another transaction. An ID
+    /// can be somewhat ahead of the primary if a restore has abandoned its timeline.
+    func requireCurrentEpoch(ofTransaction id: UInt64) throws(BackupError) {
+        guard id > UInt32.max, id > transactionID + 1 << 31 || transactionID >= id + 1 << 32 else { return }
+        throw BackupError(
+            "transaction \(id) belongs to another epoch: the primary's current transaction ID is \(transactionID)")
     }
 
     /// Sets ``failure`` if `archive_command` has reported success without storing the segment in `repository`.

@@ -11,8 +11,7 @@ extension Recovery {
     func restoreFirstIntactBackup(of plan: RecoveryPlan, _ progress: @escaping @Sendable (String) -> Void)
         async throws(BackupError) -> RecoveryPlan
     {
-        var source = repository
-        source.repositoryKey = plan.repositoryKey
+        let source = repository.reading(plan.repositoryKey)
         var (current, remaining) = (plan, (plan.fallbacks ?? [])[...])
         while true {
             try await remove()
@@ -23,11 +22,15 @@ extension Recovery {
                 return current
             } catch {
                 // If the repository is unreachable, the other backups would fail too.
-                guard error.exitStatus != nil, let next = remaining.popFirst(), (try? await source.info()) != nil else {
+                guard error.exitStatus != nil || error.isDamagedBackup, (try? await source.info()) != nil else {
                     throw error
                 }
-                progress("WARNING: could not restore backup \(current.backupLabel): \(error.message)")
+                let hint =
+                    "If the backup is damaged, run \"patronictl backup --type full\": differential backups depend on it."
+                guard let next = remaining.popFirst() else { throw BackupError(error.message, hint: hint) }
+                progress("WARNING: could not restore backup \(current.backupLabel): \(error.message). \(hint)")
                 current = next
+                current.repositoryKey = plan.repositoryKey
                 current.notices.forEach(progress)
             }
         }
@@ -69,8 +72,8 @@ extension PgBackRest {
     func tablespaces(inBackup label: String) async throws(BackupError) -> [String: String] {
         let manifest = try await run("repo-get", ["backup/\(stanza)/\(label)/backup.manifest"])
         let section = await offPool { manifest.splitAtLineFeeds().drop { $0 != "[backup:target]" } }
-        // The exit status marks the error as a fault of this backup.
-        let damaged = BackupError("could not parse the manifest of backup \(label)", exitStatus: 0)
+        var damaged = BackupError("could not parse the manifest of backup \(label)")
+        damaged.isDamagedBackup = true
         if section.isEmpty { throw damaged }
         var locations: [String: String] = [:]
         for line in section.dropFirst().prefix(while: { $0.first != "[" }) where line.hasPrefix("pg_tblspc/") {

@@ -50,11 +50,7 @@ extension Recovery {
                 do throws(BackupError) {
                     return try await plan(
                         to: target, timeline: timeline, backup: backup, from: source, primary: primary)
-                } catch {
-                    errors.append(
-                        source.repositoryKey.map { BackupError("repo\($0): \(error.message)", hint: error.hint) }
-                            ?? error)
-                }
+                } catch { errors.append(error.attributed(to: source)) }
             }
             throw BackupError(errors.map(\.message).joined(separator: "; "), hint: errors.first?.hint)
         }
@@ -89,6 +85,7 @@ extension Recovery {
                 "recovery target \(target) is in the future: the primary's time is \(flush.time.iso8601(separator: " "))"
             )
         }
+        if case .transaction(let id, _) = target { try flush?.requireCurrentEpoch(ofTransaction: id) }
         if target == .latest, let archiveProblem { throw archiveProblem }
         var plan: RecoveryPlan
         do throws(BackupError) {
@@ -106,12 +103,18 @@ extension Recovery {
             throw archiveProblem.map { BackupError("\(error.message); \($0.message)", hint: $0.hint) } ?? error
         }
         if let archiveProblem { plan.notices.append("WARNING: \(archiveProblem.message)") }
+        if !usesFallbacks { plan.fallbacks = nil }
         (plan.repositoryKey, plan.acceptedInvalidDatabases) = (source.repositoryKey, flush?.invalidDatabases)
         do throws(BackupError) { plan.tablespaces = try await source.tablespaces(inBackup: plan.backupLabel) } catch {
             if plan.fallbacks?.isEmpty != false { throw error }
             plan.notices.append("WARNING: an older backup will be used if this error persists: \(error.message)")
         }
-        if liveDataDirectory == nil {
+        if let liveDataDirectory {
+            if plan.timeline == flush?.segment.timeline {
+                try await requireSameHistory(of: plan.timeline, in: source, database, as: liveDataDirectory)
+            }
+            try await requireNoNewTablespace(in: plan, nextTo: liveDataDirectory)
+        } else {
             try await tablespaces.requireAvailable(plan.tablespaces.values.map { FilePath($0) })
         }
         try await offPool { [plan] () throws(BackupError) in
@@ -121,13 +124,37 @@ extension Recovery {
         return plan
     }
 
-    func tablespacesCreated(after plan: RecoveryPlan) async throws(BackupError) -> [FilePath] {
-        let info = try await repository.info()
-        let database = try Self.database(
-            for: plan.target, backup: plan.backupLabel, in: info, stanza: repository.stanza)
-        var planner = try await planner(
-            for: repository, database, backups: info.backups(of: database), newestTimeline: nil)
-        return try await planner.tablespacesCreated(after: plan)
+    /// pgBackRest lets a copy of the cluster replace a history file. The recovery would then follow the copy's WAL.
+    private func requireSameHistory(
+        of timeline: Timeline, in source: PgBackRest, _ database: StanzaInfo.Database, as live: FilePath
+    ) async throws(BackupError) {
+        // The archive has no history of a timeline that began before archiving was enabled.
+        guard let own = await offPool({ HistoryFile.read(timeline, in: live.appending("pg_wal")) })?.history.rows.last,
+            let archived = (try? await source.history(of: timeline, in: database))?.rows.last,
+            (own.timeline, own.switchpoint) != (archived.timeline, archived.switchpoint)
+        else { return }
+        throw BackupError(
+            """
+            timeline \(timeline) begins at \(archived.switchpoint) in the archive, but at \(own.switchpoint) in this \
+            cluster: another cluster has archived into stanza "\(source.stanza)"
+            """, hint: "Stop that cluster, and run \"patronictl backup setup\" with a new stanza name.")
+    }
+
+    /// The WAL is searched only if the live data has a tablespace that the backup lacks, because that can take long.
+    private func requireNoNewTablespace(in plan: RecoveryPlan, nextTo live: FilePath) async throws(BackupError) {
+        let identifiers = await offPool { (try? FileReading.entryNames(in: live.appending("pg_tblspc"))) ?? [] }
+        guard identifiers.contains(where: { plan.tablespaces[$0] == nil }),
+            try await !tablespacesCreated(by: plan).isEmpty
+        else { return }
+        throw .tablespaceCreated(in: plan)
+    }
+
+    func tablespacesCreated(by plan: RecoveryPlan) async throws(BackupError) -> [FilePath] {
+        let source = repository.reading(plan.repositoryKey)
+        let info = try await source.info()
+        let database = try Self.database(for: plan.target, backup: plan.backupLabel, in: info, stanza: source.stanza)
+        var planner = try await planner(for: source, database, backups: info.backups(of: database), newestTimeline: nil)
+        return try await planner.tablespacesCreated(by: plan)
     }
 
     private func planner(

@@ -18,6 +18,8 @@ package struct Recovery: Sendable {
     package var librarySettings: [String: String] = [:]
     /// If false, only the WAL in the directory is replayed.
     var usesRepository = true
+    /// If false, a plan names no older backups to use if the preferred one is damaged.
+    var usesFallbacks = true
 
     /// The parameters that select the libraries with which the WAL was written.
     static let libraryParameters = ["shared_preload_libraries", "dynamic_library_path"]
@@ -231,19 +233,23 @@ package struct Recovery: Sendable {
 
     /// Lets a replay that has failed at CREATE TABLESPACE continue, or throws if that is not safe.
     private func allowTablespaceCreation(in plan: RecoveryPlan) async throws(BackupError) {
-        guard liveDataDirectory == nil else {
-            throw BackupError(
-                """
-                cannot recover to \(plan.target) next to the live data: a tablespace was created after backup \
-                \(plan.backupLabel)
-                """,
-                hint: """
-                    Choose a target before CREATE TABLESPACE or after the next backup. For this target, run \
-                    "patroni init --restore-from" on another node.
-                    """)
-        }
+        guard liveDataDirectory == nil else { throw .tablespaceCreated(in: plan) }
         // The replay can write to the new locations if nothing else uses them.
-        try await tablespaces.claim(try await tablespacesCreated(after: plan).filter { !$0.isEmpty })
+        try await tablespaces.claim(try await tablespacesCreated(by: plan).filter { !$0.isEmpty })
         try await tablespaces.setLinks(writable: true)
+    }
+}
+
+extension BackupError {
+    static func tablespaceCreated(in plan: RecoveryPlan) -> BackupError {
+        BackupError(
+            """
+            cannot recover to \(plan.target) next to the live data: a tablespace was created after backup \
+            \(plan.backupLabel)
+            """,
+            hint: """
+                Choose a target before CREATE TABLESPACE or after the next backup. For this target, run "patroni init \
+                --restore-from" on another node.
+                """)
     }
 }

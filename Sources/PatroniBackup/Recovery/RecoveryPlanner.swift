@@ -8,10 +8,10 @@ import SystemPackage
 
 struct RecoveryPlanner {
     private let backups: [StanzaInfo.Backup]
-    private let archive: ArchivedWAL
-    private let tree: TimelineTree
-    private let segmentSize: UInt64
-    private var scanner: ArchiveScanner
+    let archive: ArchivedWAL
+    let tree: TimelineTree
+    let segmentSize: UInt64
+    var scanner: ArchiveScanner
 
     private static let listHint = "Run \"patronictl backup list\" to see the recoverable time range."
 
@@ -45,9 +45,7 @@ struct RecoveryPlanner {
     /// `timeline` overrides the choice of the timeline.
     mutating func plan(to target: RestoreTarget, timeline: Timeline?) async throws(BackupError) -> RecoveryPlan {
         switch target {
-        case .time(let time):
-            let start = if let timeline { timeline } else { try await self.timeline(at: time.time) }
-            return try await plan(to: time, along: try lineage(of: tree.tip(from: start) ?? start))
+        case .time(let time): return try await plan(to: time, timeline: timeline)
         case .lsn(let lsn):
             return try await plan(to: target, before: lsn, along: try lineage(of: timeline ?? tree.timelines.last))
         case .name(let name):
@@ -80,17 +78,41 @@ struct RecoveryPlanner {
         }
     }
 
-    /// Returns the locations of the tablespaces that were created after the plan's backup began.
-    mutating func tablespacesCreated(after plan: RecoveryPlan) async throws(BackupError) -> [FilePath] {
-        let range = try walRange(for: plan.target, along: try lineage(of: plan.timeline)) {
+    /// Returns the locations of the tablespaces that the plan's replay creates.
+    mutating func tablespacesCreated(by plan: RecoveryPlan) async throws(BackupError) -> [FilePath] {
+        var range = try walRange(for: plan.target, along: try lineage(of: plan.timeline)) {
             $0.label == plan.backupLabel
         }
+        let stop = if case .lsn(let lsn) = plan.stopPoint { lsn } else { LSN(.max) }
+        range.segments = range.segments.clamped(to: 0...stop.rawValue / segmentSize)
         var locations: [FilePath] = []
         _ = try await lastEvent(in: range) { event in
-            if case .tablespaceCreation(let path) = event.kind { locations.append(path) }
+            if case .tablespaceCreation(let path) = event.kind, event.lsn < stop { locations.append(path) }
             return false
         }
         return locations
+    }
+
+    /// Follows the failovers that continue a timeline, unless the operator has specified one that a failover cut short.
+    private mutating func plan(to time: ScheduledTime, timeline: Timeline?) async throws(BackupError) -> RecoveryPlan {
+        let start = if let timeline { timeline } else { try await self.timeline(at: time.time) }
+        let tip = try lineage(of: tree.tip(from: start) ?? start)
+        if let fork = tip.history.rows.first(where: { $0.timeline == timeline }),
+            try await hasDiscardedCommit(after: fork, until: time.time)
+        {
+            return try await plan(to: time, along: try lineage(of: fork.timeline))
+        }
+        var plan = try await plan(to: time, along: tip)
+        if case .lsn(let stop) = plan.stopPoint, let fork = tip.history.rows.first(where: { $0.switchpoint >= stop }),
+            try await hasDiscardedCommit(after: fork, until: time.time)
+        {
+            plan.notices.append(
+                """
+                WARNING: the result lacks commits from before the target that the cluster discarded when it left timeline \
+                \(fork.timeline). To include them, use --timeline \(fork.timeline).
+                """)
+        }
+        return plan
     }
 
     private mutating func plan(to time: ScheduledTime, along lineage: WALLineage) async throws(BackupError)
@@ -205,7 +227,7 @@ struct RecoveryPlanner {
 
     // MARK: Timelines
 
-    private func lineage(of timeline: Timeline?) throws(BackupError) -> WALLineage {
+    func lineage(of timeline: Timeline?) throws(BackupError) -> WALLineage {
         guard let timeline, let history = tree.history(of: timeline) else {
             throw BackupError("the archive contains no WAL of timeline \(timeline?.description ?? "1")")
         }
@@ -249,36 +271,10 @@ struct RecoveryPlanner {
         return false
     }
 
-    /// Returns the newest restore point with this name.
-    private mutating func findRestorePoint(_ name: String, along only: WALLineage?) async throws(BackupError) -> (
-        timeline: Timeline, lsn: LSN, time: WallTime
-    ) {
-        let segments = archive.segments.keys.filter { only?.contains($0) ?? (tree.history(of: $0.timeline) != nil) }
-        for segment in segments.sorted(by: { $0.description > $1.description }) {
-            let lineage = if let only { only } else { try lineage(of: segment.timeline) }
-            for event in try await events(in: segment, along: lineage).reversed() {
-                if case .restorePoint(name, let time) = event.kind { return (lineage.timeline, event.lsn, time) }
-            }
-        }
-        throw BackupError("could not find \(RestoreTarget.name(name)) in the archive")
-    }
-
-    /// Returns the newest commit of this transaction or subtransaction. Each branch assigns the same IDs again.
-    private mutating func findCommit(of id: UInt32, along lineage: WALLineage) async throws(BackupError) -> WALEvent {
-        for segment in archive.segments.keys.filter(lineage.contains).sorted(by: { $0.description > $1.description }) {
-            for event in try await events(in: segment, along: lineage).reversed() {
-                if case .transactionEnd(_, let committed) = event.kind, committed.contains(id) { return event }
-            }
-        }
-        throw BackupError(
-            "could not find a commit of transaction \(id) in the archive of timeline \(lineage.timeline)",
-            hint: "If a restore has removed the transaction, specify its timeline with --timeline.")
-    }
-
     // MARK: WAL
 
     /// A backup and the consecutive archived segments from its start.
-    private struct WALRange {
+    struct WALRange {
         var backup: StanzaInfo.Backup
         var lineage: WALLineage
         var segments: ClosedRange<UInt64>
@@ -315,49 +311,6 @@ struct RecoveryPlanner {
         let continues = archive.segments.keys.contains { lineage.number(of: $0) > next && lineage.contains($0) }
         return WALRange(
             backup: backup, lineage: lineage, segments: first...next - 1, gap: continues ? lineage.segment(next) : nil)
-    }
-
-    /// Returns the last transaction that ended at or before `time`, and the next one. It is a binary search, because
-    /// each segment has to be downloaded.
-    private mutating func transactions(around time: WallTime, in range: WALRange) async throws(BackupError)
-        -> (last: WALEvent?, next: WALEvent?)
-    {
-        var (low, high) = (range.segments.lowerBound, range.segments.upperBound + 1)
-        var (last, next): (WALEvent?, WALEvent?)
-        while low < high {
-            let middle = (low + high) / 2
-            var (number, found): (UInt64, [WALEvent]) = (middle, [])
-            while found.isEmpty, number < high {
-                found = try await events(in: range.lineage.segment(number), along: range.lineage)
-                    .filter { $0.transactionTime != nil }
-                number += 1
-            }
-            let earlier = found.prefix { $0.transactionTime ?? time <= time }
-            (last, next) = (earlier.last ?? last, found.dropFirst(earlier.count).first ?? next)
-            if earlier.isEmpty {
-                high = middle
-            } else {
-                low = earlier.count == found.count ? number : high
-            }
-        }
-        return (last, next)
-    }
-
-    private mutating func lastEvent(in range: WALRange, where matches: (WALEvent) -> Bool) async throws(BackupError)
-        -> WALEvent?
-    {
-        for number in range.segments.reversed() {
-            let events = try await events(in: range.lineage.segment(number), along: range.lineage)
-            if let event = events.last(where: matches) { return event }
-        }
-        return nil
-    }
-
-    private mutating func events(in segment: WALSegmentName, along lineage: WALLineage) async throws(BackupError)
-        -> [WALEvent]
-    {
-        let next = lineage.segment(lineage.number(of: segment) + 1)
-        return try await scanner.events(in: segment, next: archive.segments[next] == nil ? nil : next)
     }
 }
 

@@ -70,17 +70,28 @@ package struct RecoveryServer: Sendable {
         try await workspace.shell(
             #"log=$1; shift; : > "$log"; echo 1000 > /proc/self/oom_score_adj || :; setsid "$@" < /dev/null > "$log" 2>&1 &"#,
             [logFile.string, workspace.binaries.path(.postgres)] + serverArguments)
-        let deadline = time.now + .seconds(600)
+        // There is no deadline, because the duration of a crash recovery depends on the data.
         while await offPool({ readyPostmaster }) == nil {
-            if let failure = await loggedFailure() { throw BackupError("could not start PostgreSQL: \(failure)") }
+            if await offPool({ !hasProcess }) {
+                throw BackupError("could not start PostgreSQL: \(await loggedFailure() ?? "see \"\(logFile)\"")")
+            }
             if Task.isCancelled { throw .cancelled }
-            if time.now >= deadline { throw BackupError("PostgreSQL has not started", hint: "See \"\(logFile)\".") }
             await time.sleep(until: time.now + .milliseconds(200))
         }
     }
 
+    /// The getter blocks. A process has no command line while it executes another program, so the check is repeated.
+    private var hasProcess: Bool {
+        (0..<3).contains { _ in
+            ProcessTable.all().contains { ProcessTable.commandLine(of: $0.pid).contains(workspace.serverMarker) }
+        }
+    }
+
+    /// Ignores the rejection of a client that connects too early.
     private func loggedFailure() async -> String? {
-        let lines = await logTail().drop { !$0.contains("FATAL:") && !$0.contains("PANIC:") }
+        let lines = await logTail().drop {
+            !$0.contains("FATAL:") && !$0.contains("PANIC:") || $0.contains("the database system is")
+        }
         return lines.isEmpty ? nil : lines.prefix { !$0.hasPrefix("LOG:") }.prefix(4).joined(separator: " ")
     }
 

@@ -34,7 +34,8 @@ extension MemberStanza {
 
     func restoreTestRecord(in database: StanzaInfo.Database) async throws(BackupError) -> RestoreTestRecord? {
         guard recordsRestoreTests else { return nil }
-        return (try? await pgBackRest.read(.restoreTest, in: database)?.decoded(RestoreTestRecord.self)) ?? .init()
+        let note = try await pgBackRest.read(.restoreTest, in: database)
+        return (try? note?.decoded(RestoreTestRecord.self)) ?? .init()
     }
 
     func write(_ record: RestoreTestRecord) async throws(BackupError) {

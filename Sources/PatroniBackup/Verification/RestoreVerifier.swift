@@ -51,13 +51,12 @@ package actor RestoreVerifier {
         initialCleanup = Task {
             for keepsCopy in [false, true] {
                 let recovery = await Self.recovery(for: await context().configuration, keepsCopy: keepsCopy, time: time)
-                guard await offPool({ recovery.workspace.marker.exists }),
-                    await RestoredCopy(recovery: recovery).readRecord() == nil
-                else { continue }
-                logger.info("removing the files of an interrupted restore verification")
-                do throws(BackupError) { try await recovery.remove() } catch {
-                    logger.warning(
-                        "could not remove the files of an interrupted restore verification: \(error.message)")
+                do throws(BackupError) {
+                    if try await RestoredCopy(recovery: recovery).removeIfIncomplete() {
+                        logger.info("removed the files of an interrupted restore verification")
+                    }
+                } catch {
+                    logger.warning("could not clean up after an earlier restore verification: \(error.message)")
                 }
             }
         }
@@ -129,14 +128,16 @@ package actor RestoreVerifier {
         // A separate task keeps a cancellation from interrupting the cleanup.
         let cleanup = await Task {
             await Result.of { () async throws(BackupError) in
-                if await RestoredCopy(recovery: recovery).readRecord() == nil { try await recovery.remove() }
+                try await RestoredCopy(recovery: recovery).removeIfIncomplete()
             }
         }.value
         if case .failure(let error) = cleanup { failure = failure ?? error }
         job?.status.state = failure == nil ? .succeeded : .failed
         job?.status.error = failure?.description
         if let failure {
-            log.warning("restore verification failed: \(failure.message)")
+            log.warning(
+                "\(keepsCopy ? "could not provide a restored copy" : "restore verification failed"): \(failure.message)"
+            )
         } else {
             log.info(
                 keepsCopy
@@ -150,7 +151,7 @@ package actor RestoreVerifier {
         _ request: RestoreRequest, in recovery: Recovery, _ context: Context,
         _ progress: @escaping @Sendable (String) -> Void
     ) async throws(BackupError) {
-        _ = try await recover(request, in: recovery, usesFallbacks: false, context, progress)
+        _ = try await recover(request, in: recovery, context, progress)
         guard request == RestoreRequest(to: .latest), let settings = context.configuration.backup.shared else { return }
         do throws(BackupError) {
             try await MemberStanza(settings, of: context.configuration).write(
@@ -165,7 +166,7 @@ package actor RestoreVerifier {
     ) async throws(BackupError) -> String {
         let postgres = context.configuration.postgres
         let user = postgres.superuser.username
-        if let record = await copy.readRecord() {
+        if let record = try await copy.readRecord() {
             guard request == nil || request == record.request && record.request.target != .latest else {
                 throw BackupError(
                     "\"\(copy.recovery.directory)\" already has a copy, which was restored to \(record.request)",
@@ -180,16 +181,16 @@ package actor RestoreVerifier {
         guard let request else {
             throw BackupError("there is no copy", hint: "To create one, specify a target with --to or --before.")
         }
-        let result = try await recover(request, in: copy.recovery, usesFallbacks: true, context, progress)
+        let result = try await recover(request, in: copy.recovery, context, progress)
         let record = RestoredCopy.Record(
             request: request, summary: result.summary, librarySettings: await copy.recovery.effectiveLibrarySettings())
         try await copy.keep(record, database: postgres.database)
         return try await copy.start(record, user: user)
     }
 
-    /// Recovers the data and opens every database. A test uses no fallbacks, because they would hide a damaged backup.
+    /// Recovers the data and opens every database.
     private func recover(
-        _ request: RestoreRequest, in recovery: Recovery, usesFallbacks: Bool, _ context: Context,
+        _ request: RestoreRequest, in recovery: Recovery, _ context: Context,
         _ progress: @escaping @Sendable (String) -> Void
     ) async throws(BackupError) -> RecoveryResult {
         guard context.configuration.backup.shared != nil else {
@@ -201,9 +202,8 @@ package actor RestoreVerifier {
         }
         try await recovery.remove()
         try await offPool { () throws(BackupError) in try recovery.workspace.dataMarker.requireOwnedOrUnused() }
-        var plan = try await recovery.plan(
+        let plan = try await recovery.plan(
             to: request.target ?? .latest, timeline: request.timeline, backup: request.backup, primary: primary)
-        if !usesFallbacks { plan.fallbacks = nil }
         for line in plan.summary { progress("plan: \(line)") }
         let result = try await recovery.run(plan, progress: progress)
         var server = recovery.server(await recovery.effectiveLibrarySettings())
@@ -229,6 +229,8 @@ package actor RestoreVerifier {
             binaries: PostgresBinaries(binDirectory: postgres.binDirectory, programNames: postgres.binaryNames),
             directory: live.appendingSuffix(keepsCopy ? RestoredCopy.suffix : ".verify"), liveDataDirectory: live,
             time: time)
+        // In a test, a fallback would hide a damaged backup.
+        recovery.usesFallbacks = keepsCopy
         for name in Recovery.libraryParameters { recovery.librarySettings[name] = postgres.parameters[name]?.string }
         return recovery
     }

@@ -34,8 +34,28 @@ struct RestoredCopy: Sendable {
         return FileReading.exists(directory.appendingSuffix(".work").appending(recordName)) ? directory : nil
     }
 
-    func readRecord() async -> Record? {
-        await offPool { try? JSON.parse(FileReading.text(recordFile)).decoded(Record.self) }
+    /// Returns nil only if the record does not exist. An operator might have stored rows in a copy, so a record that
+    /// cannot be read must not cause its deletion.
+    func readRecord() async throws(BackupError) -> Record? {
+        try await offPool { () throws(BackupError) in
+            do {
+                return try JSON.parse(FileReading.text(recordFile)).decoded(Record.self)
+            } catch let error as FileError where error.isNotFound {
+                return nil
+            } catch {
+                throw BackupError(
+                    "could not read \"\(recordFile)\", which describes the restored copy: \(error)",
+                    hint: "To delete the copy, run \"patronictl restore --delete-copy\".")
+            }
+        }
+    }
+
+    /// Removes the files of a recovery, unless it has resulted in a copy. Returns whether there were any.
+    @discardableResult
+    func removeIfIncomplete() async throws(BackupError) -> Bool {
+        guard await offPool({ recovery.workspace.marker.exists }), try await readRecord() == nil else { return false }
+        try await recovery.remove()
+        return true
     }
 
     /// Separates the result of the recovery from the cluster, and keeps it.
@@ -47,7 +67,9 @@ struct RestoredCopy: Sendable {
         try await workspace.shell(
             #"cd "$1"; rm -f patroni.* pg_wal/archive_status/*.ready; : > postgresql.auto.conf; ln -sf -- "$2" postgresql.conf"#,
             [recovery.directory.string, workspace.serverConfigurationFile.string])
-        try await workspace.write(((try? JSON(encoding: record)) ?? .null).text(), to: recordFile)
+        try await workspace.shell(
+            #"cat > "$1.new"; sync -- "$1.new"; mv -- "$1.new" "$1"; sync -- "$2""#,
+            [recordFile.string, workspace.path.string], input: ((try? JSON(encoding: record)) ?? .null).text())
     }
 
     /// Starts the server unless it is running, and returns the options with which a client on this host connects.

@@ -9,8 +9,8 @@ package enum RestoreTarget: Sendable, Hashable, CustomStringConvertible {
     case name(String)
     /// Includes the WAL records that start before this LSN.
     case lsn(LSN)
-    /// Ends with the commit of this transaction, or with the transaction before it.
-    case transaction(UInt32, isIncluded: Bool)
+    /// Ends with the commit of this transaction, or with the transaction before it. The ID can include its epoch.
+    case transaction(UInt64, isIncluded: Bool)
     /// The end of the WAL archive.
     case latest
 
@@ -29,10 +29,8 @@ package enum RestoreTarget: Sendable, Hashable, CustomStringConvertible {
             guard (1...Self.maximumNameLength).contains(name.utf8.count) else { return nil }
             self = .name(name)
         } else if let prefix = ["xid:", "before-xid:"].first(where: text.hasPrefix) {
-            // The WAL has only the low 32 bits of an ID. The IDs below 3 are reserved.
-            guard let id = UInt64(text.dropFirst(prefix.count)).map(UInt32.init(truncatingIfNeeded:)), id >= 3 else {
-                return nil
-            }
+            // The IDs below 3 are reserved in every epoch.
+            guard let id = UInt64(text.dropFirst(prefix.count)), UInt32(truncatingIfNeeded: id) >= 3 else { return nil }
             self = .transaction(id, isIncluded: prefix == "xid:")
         } else if let lsn = LSN(text) {
             self = .lsn(lsn)

@@ -22,7 +22,7 @@ package struct RestoreTargetInput: Sendable, Hashable {
         let today = now.calendarParts(offset: zones.local.type(now)?.offset ?? 0)
         if let exact = RestoreTarget(text: text) ?? RestoreTarget(text: trimmed) {
             target = exact
-        } else if let parsed = ParsedDateTime(trimmed, today: today) {
+        } else if let parsed = Self.dateTime(words, today: today) {
             if parsed.hasZone {
                 target = .time(ScheduledTime(WallTime(parsed.parts), utcOffsetSeconds: parsed.parts.utcOffsetSeconds))
             } else {
@@ -49,6 +49,20 @@ package struct RestoreTargetInput: Sendable, Hashable {
         case .name, .lsn: break
         case .latest: throw .invalid(text)
         }
+    }
+
+    /// Also accepts Go's format, in which an abbreviation follows the offset, and syslog's, which has no year.
+    private static func dateTime(_ words: [String], today: CalendarParts) -> ParsedDateTime? {
+        func parse(_ words: [String]) -> ParsedDateTime? { ParsedDateTime(words.joined(separator: " "), today: today) }
+        if let parsed = parse(words) { return parsed }
+        if words.count == 4, words[2].count == 5, "+-".contains(words[2].prefix(1)), words[3].allSatisfy(\.isUppercase)
+        {
+            return parse(words.dropLast())
+        }
+        guard words.count == 3, words[0].allSatisfy(\.isLetter), words[2].contains(":"),
+            let thisYear = parse(words + [String(today.year)])
+        else { return nil }
+        return thisYear.parts.month <= today.month ? thisYear : parse(words + [String(today.year - 1)])
     }
 
     private static func describe(_ time: ScheduledTime) -> String {

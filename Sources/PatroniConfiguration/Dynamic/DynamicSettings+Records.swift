@@ -8,9 +8,18 @@ extension DynamicSettings {
     package static func preservingRecords(in values: JSONObject, replacing old: JSONObject?) -> JSONObject {
         var values = values
         if let record = old?[RotationRecord.key] { values[RotationRecord.key] = record }
-        if values[BackupSettings.ownerKey] == nil, let owner = old?[BackupSettings.ownerKey] {
-            values[BackupSettings.ownerKey] = owner
-        }
+        if let old { values[BackupSettings.ownerKey] = old[BackupSettings.ownerKey] }
         return values
+    }
+
+    /// Returns an error if an edit sets the ID of the backup owner. With another cluster's ID, this cluster could archive
+    /// into that cluster's stanza.
+    package static func recordProblem(in values: JSONObject, replacing old: JSONObject) -> String? {
+        let key = BackupSettings.ownerKey
+        guard let owner = values[key], owner != old[key] else { return nil }
+        return """
+            cannot set "\(key)", which identifies the cluster that owns a stanza. HINT: Omit that key. To take over a \
+            stanza, run "patronictl backup setup --take-over".
+            """
     }
 }

@@ -107,7 +107,8 @@ struct EditConfigCommand: ControlCommand {
     ) async throws(ControlError) -> (values: JSONObject, text: String) {
         var edited = try await applyChanges(to: values, originalText: before, scope: scope, session)
         while true {
-            let problems = DynamicSettings.newErrors(in: edited.values, replacing: values)
+            var problems = DynamicSettings.newErrors(in: edited.values, replacing: values)
+            problems += DynamicSettings.recordProblem(in: edited.values, replacing: values).map { [$0] } ?? []
             if problems.isEmpty { break }
             let text = problems.joined(separator: "\n")
             if !usesEditor || force.isForced { throw .failed(text) }
