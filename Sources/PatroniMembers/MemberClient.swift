@@ -15,6 +15,7 @@ package final class MemberClient: PeerClient {
     private let credentials: Mutex<Credentials?>
     private let transport: HTTPTransport
     private let logger: Logger?
+    private let lastWarnings = Mutex<[MemberName: Moment]>([:])
     /// A closure that returns the identity of the local member. If the closure returns nil, requests do not verify the
     /// recipient's identity.
     private let senderIdentity: @Sendable () -> PeerIdentity?
@@ -71,8 +72,20 @@ package final class MemberClient: PeerClient {
         do throws(HTTPFailure) {
             return try await statusResponse(at: url, from: name, by: deadline)
         } catch {
-            if !Task.isCancelled { logger?.warning("could not get the status of member \"\(name)\": \(error)") }
+            if !Task.isCancelled, recordWarning(about: name) {
+                logger?.warning("could not get the status of member \"\(name)\": \(error)")
+            }
             return nil
+        }
+    }
+
+    /// Returns false if a warning about the member is less than five seconds old. A switchover polls many times a second.
+    private func recordWarning(about name: MemberName) -> Bool {
+        lastWarnings.withLock { warnings in
+            warnings = warnings.filter { time.now < $0.value + .seconds(5) }
+            if warnings[name] != nil { return false }
+            warnings[name] = time.now
+            return true
         }
     }
 
