@@ -108,7 +108,7 @@ import Testing
         let connection = try await SQLConnection.open(superuser, by: soon())
         let round = try await SlotReconciler.reconcile(
             wanted, ignored: IgnoredSlots(Cluster()), isPaused: false, mayCleanHorizons: true, connection, by: soon(),
-            open: { database throws(SQLError) in
+            worker: await LogicalSlotWorker(time: time) { database throws(SQLError) in
                 var there = superuser
                 there["dbname"] = database
                 return try await SQLConnection.open(there, by: soon())

@@ -60,6 +60,33 @@ import Testing
         }
     }
 
+    @Test func `the creation of a slot outlasts a pass, and is cancelled if the slot is no longer needed`() async throws
+    {
+        let one = try TestMember("one") { $0.agentControlledParameters["wal_level"] = "logical" }
+        try await withMembers(one) {
+            try await one.bootstrap()
+            let database = try await one.database()
+            let transaction = try await SQLConnection.open(one.superuser, by: soon())
+            try await transaction.execute("BEGIN; SELECT txid_current()", by: soon())
+            let names = "SELECT string_agg(slot_name, ',') FROM pg_replication_slots"
+            await arrange(database, on: "one", leader: one, slots: ["a": Self.logical("postgres")])
+            try await eventually("the first creation") { try await one.value(names) == "a" }
+
+            let slots: JSONObject = ["b": Self.logical("postgres")]
+            try await eventually("the second creation") {
+                let observation = await arrange(database, on: "one", leader: one, slots: slots)
+                #expect(observation.slotLSNs.isEmpty)
+                return observation.slotProblems["b"]?.contains("open transactions") == true
+            }
+            await transaction.close()
+            try await eventually("the slot without another pass") {
+                try await one.value(names + " WHERE confirmed_flush_lsn IS NOT NULL") == "b"
+            }
+            let observation = await arrange(database, on: "one", leader: one, slots: slots)
+            #expect(Array(observation.slotLSNs.keys) == ["b"] && observation.slotProblems.isEmpty)
+        }
+    }
+
     @Test func `a user's slot is kept until another member has completed its promotion`() async throws {
         let (one, two) = (try TestMember("one"), try TestMember("two"))
         try await withMembers(one, two) {

@@ -20,6 +20,7 @@ final class SlotManager {
     private let log: Logger
     private let controller: PostmasterController
     private let verifier: LogicalSlotVerifier
+    private let worker: LogicalSlotWorker
 
     /// The LSN of each slot at the last reconciliation.
     private(set) var slotLSNs: [String: LSN] = [:]
@@ -48,6 +49,9 @@ final class SlotManager {
         log = base.log
         self.controller = controller
         self.verifier = verifier
+        worker = LogicalSlotWorker(time: base.time) { [connections, time] database throws(SQLError) in
+            try await connections.openSuperuserConnection(database: database, by: time.now + .seconds(30))
+        }
     }
 
     // MARK: reconciling
@@ -65,9 +69,7 @@ final class SlotManager {
                     // Until the DCS has a configuration, `ignore_slots` is unknown, so slots are kept as in maintenance mode.
                     isPaused: desired.settings.isPaused || desired.cluster.configuration == nil,
                     mayCleanHorizons: desired.mayDropSlotsHoldingBackVacuum, connection, by: deadline,
-                    open: { database throws(SQLError) in
-                        try await self.connections.openSuperuserConnection(database: database, by: deadline)
-                    },
+                    worker: worker,
                     spare: { await self.reviewUnmanagedSlots($0, plan, desired) },
                     suspended: { await self.suspendedSlots(existing: $0, in: desired.cluster) })
             }

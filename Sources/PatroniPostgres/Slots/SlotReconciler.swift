@@ -38,6 +38,15 @@ struct SlotReconciliationResult: Sendable, Hashable {
 }
 
 extension SlotReconciliationResult {
+    /// A logical slot has no position until its creation is complete, so that no replica copies it earlier.
+    fileprivate mutating func recordPositions(of slots: [ExistingSlot], _ desired: DesiredSlots) {
+        for slot in slots {
+            slotLSNs[slot.name] = slot.kind == .physical ? slot.restartLSN : slot.confirmedLSN
+            guard desired.logical[slot.name]?.kind == slot.kind, slot.confirmedLSN == nil else { continue }
+            problemsBySlotName[slot.name] = "is being created, which waits until the open transactions have ended"
+        }
+    }
+
     fileprivate mutating func record(_ error: SQLError, of action: SlotAction) {
         failures.append("\(SlotReconciler.failureMessage(action)): \(error)")
         switch action {
@@ -81,9 +90,6 @@ enum SlotReconciler {
         return (slots, leftovers, rows.first?[0] == "f")
     }
 
-    /// Opens a connection to a database on this server.
-    typealias ConnectionFactory = @Sendable (_ database: String) async throws(SQLError) -> SQLConnection
-
     /// A callback that returns the names of the slots that are no longer desired but must not be dropped yet. It
     /// receives all existing slots except those in `ignore_slots`.
     typealias RetentionFilter = @Sendable (_ slots: [ExistingSlot]) async -> Set<String>
@@ -92,17 +98,16 @@ enum SlotReconciler {
     typealias SuspensionFilter = @Sendable (_ existing: Set<String>) async -> Set<String>
 
     /// Runs one pass: reads the slots, plans the actions and performs them. A failed action does not prevent the
-    /// others. Each logical slot needs a connection to its own database, so logical slots are neither created nor
-    /// advanced if `open` is nil.
+    /// others. Logical slots are created and advanced by `worker`, for which the pass waits only briefly.
     static func reconcile(
         _ desired: DesiredSlots, ignored: IgnoredSlots, isPaused: Bool, mayCleanHorizons: Bool,
-        _ connection: SQLConnection, by deadline: Moment, open: ConnectionFactory? = nil, spare: RetentionFilter? = nil,
+        _ connection: SQLConnection, by deadline: Moment, worker: LogicalSlotWorker? = nil,
+        spare: RetentionFilter? = nil,
         suspended: SuspensionFilter? = nil
     ) async throws(SQLError) -> SlotReconciliationResult {
         let (slots, leftovers, isPrimary) = try await fetchSlots(connection, by: deadline)
         var result = SlotReconciliationResult()
         result.staleFailoverSlots = leftovers
-        for slot in slots { result.slotLSNs[slot.name] = slot.confirmedLSN ?? slot.restartLSN }
         if !isPrimary {
             result.slotsToCopy = SlotPlan.missingLogicalSlots(desired, existing: slots)
             for slot in slots where desired.logical[slot.name] != nil {
@@ -120,31 +125,47 @@ enum SlotReconciler {
             mayDropSlotsHoldingBackVacuum: mayCleanHorizons,
             isPrimary: isPrimary, spared: spared)
         let suspendedNames = await suspended?(Set(slots.map(\.name))) ?? []
+        var logicalActions: [SlotAction] = []
         for action in actions where !result.slotsMissingWAL.contains(action.slotName) {
             if case .createLogical(let name, _) = action, suspendedNames.contains(name) {
                 result.problemsBySlotName[name] = SuspendedSlots.problem
                 result.failures.append("logical slot \"\(name)\" \(SuspendedSlots.problem)")
                 continue
             }
+            if action.database != nil {
+                logicalActions.append(action)
+                continue
+            }
             do throws(SQLError) {
-                if try await perform(action, connection, by: deadline, open: open) {
+                if try await perform(action, connection, by: deadline) {
                     result.performedActions.append(action)
                 } else {
                     result.failures.append("\(failureMessage(action)): the slot is active")
                 }
             } catch {
                 result.record(error, of: action)
-                // The error might come from a connection to another database, so the pass ends only if the main
-                // connection is closed.
                 if await !connection.isOpen { break }
             }
         }
-        if !result.performedActions.isEmpty, let refreshed = try? await fetchSlots(connection, by: deadline) {
-            // Rebuild the slot LSNs, so that they reflect the slots that were just created, advanced or dropped.
-            result.slotLSNs = [:]
-            for slot in refreshed.slots { result.slotLSNs[slot.name] = slot.confirmedLSN ?? slot.restartLSN }
+        let outcomes = await worker?.perform(
+            logicalActions, keeping: { isNeeded($0, desired, isPrimary: isPrimary) }, within: .seconds(2))
+        for outcome in outcomes ?? [] {
+            if let error = outcome.error {
+                result.record(error, of: outcome.action)
+            } else {
+                result.performedActions.append(outcome.action)
+            }
         }
+        let hasChanged = !result.performedActions.isEmpty || !logicalActions.isEmpty
+        let refreshed = hasChanged ? try? await fetchSlots(connection, by: deadline) : nil
+        result.recordPositions(of: refreshed?.slots ?? slots, desired)
         return result
+    }
+
+    private static func isNeeded(_ action: SlotAction, _ desired: DesiredSlots, isPrimary: Bool) -> Bool {
+        let slot = desired.logical[action.slotName]
+        if case .createLogical(_, let requested) = action { return isPrimary && slot?.kind == requested.kind }
+        return !isPrimary && slot?.database == action.database
     }
 
     /// Returns the start LSN of the oldest segment in `pg_wal`. A slot copied from the primary can need older WAL, and
@@ -163,7 +184,7 @@ enum SlotReconciler {
     }
 
     private static func perform(
-        _ action: SlotAction, _ connection: SQLConnection, by deadline: Moment, open: ConnectionFactory?
+        _ action: SlotAction, _ connection: SQLConnection, by deadline: Moment
     ) async throws(SQLError) -> Bool {
         switch action {
         case .createPhysical(let name):
@@ -181,37 +202,13 @@ enum SlotReconciler {
                 WHERE slot_name = $1 AND NOT active
                 """, [name], by: deadline)
             return !rows.isEmpty
-        case .createLogical(let name, let slot):
-            try await runInDatabase(
-                slot.database, "SELECT pg_catalog.pg_create_logical_replication_slot($1, $2)", [name, slot.plugin],
-                open, by: deadline)
-            return true
-        case .advanceLogical(let name, let database, let position):
-            // Advance the slot only if replay has reached it. A newly copied slot can be ahead of replay, and
-            // PostgreSQL refuses to move a slot backward.
-            let sql = """
-                SELECT pg_catalog.pg_replication_slot_advance(slot_name, $2::pg_lsn) FROM pg_catalog.pg_replication_slots
-                WHERE slot_name = $1 AND confirmed_flush_lsn <= pg_catalog.pg_last_wal_replay_lsn()
-                """
-            try await runInDatabase(database, sql, [name, position.description], open, by: deadline)
-            return true
+        case .createLogical, .advanceLogical: return false
         case .advancePhysical(let name, let position):
             _ = try await connection.query(
                 "SELECT pg_catalog.pg_replication_slot_advance($1, $2::pg_lsn)", [name, position.description],
                 by: deadline)
             return true
         }
-    }
-
-    private static func runInDatabase(
-        _ database: String, _ sql: String, _ values: [String?], _ open: ConnectionFactory?, by deadline: Moment
-    ) async throws(SQLError) {
-        guard let connection = try await open?(database) else { return }
-        do throws(SQLError) { _ = try await connection.query(sql, values, by: deadline) } catch {
-            await connection.close()
-            throw error
-        }
-        await connection.close()
     }
 
     fileprivate static func failureMessage(_ action: SlotAction) -> String {
