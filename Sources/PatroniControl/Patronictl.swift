@@ -30,7 +30,9 @@ struct Patronictl: ParsableCommand {
 
     @Flag(
         name: [.customLong("insecure"), .customShort("k")],
-        help: "Do not verify the TLS certificates of the members' REST APIs")
+        help:
+            "Do not verify the TLS certificates of the members' REST APIs. With ctl.certfile, skip only the host name check"
+    )
     var insecure = false
 }
 
