@@ -180,7 +180,7 @@ struct SwitchoverCommand: Sendable {
             if let cancellation = status.current.lastCancelledSwitchover, cancellation.at >= start,
                 cluster.failover == nil
             {
-                return .text(503, "\(title) cancelled, because it could lose commits: \(cancellation.reason)")
+                return .text(503, "\(title) cancelled, because \(cancellation.explanation)")
             }
             if cluster.failover == nil { return .text(503, "\(title) failed") }
             guard let leader = cluster.leaderName else { continue }

@@ -42,9 +42,13 @@ package struct SealedFailoverStatus: Sendable, Hashable, Codable {
     package var sealedTakeoverListVersion: KeyVersion?
     /// The members that do not accept the leader's heartbeats. Only the leader publishes this.
     package var unresponsiveMembers: [MemberName]?
+    /// Whether a sealed member prefers the candidate with the least WAL to replay. Earlier releases do not, and all
+    /// candidates must use the same order.
+    package var comparesReplay: Bool?
 
     private enum CodingKeys: String, CodingKey {
         case unreachableLeader = "missed", sealedTakeoverListVersion = "sealed", unresponsiveMembers = "unanswered"
+        case comparesReplay
     }
 
     package init(unreachableLeader: MemberName? = nil, sealedTakeoverListVersion: KeyVersion? = nil) {
@@ -57,12 +61,14 @@ package struct SealedFailoverStatus: Sendable, Hashable, Codable {
         out["misses"] = unreachableLeader.map { .string($0.text) }
         out["sealed"] = sealedTakeoverListVersion.map { .string($0.text) }
         out["unanswered"] = unresponsiveMembers.map { .array($0.map { .string($0.text) }) }
+        out["compares_replay"] = comparesReplay.map(JSON.bool)
         return out
     }
 
     init(_ object: JSONObject) {
         unreachableLeader = object["misses"]?.string.map { MemberName($0) }
         sealedTakeoverListVersion = object["sealed"]?.string.map { KeyVersion($0) }
+        comparesReplay = object["compares_replay"]?.bool
         unresponsiveMembers = object["unanswered"]?.array?.compactMap { $0.string.map { MemberName($0) } }
     }
 }

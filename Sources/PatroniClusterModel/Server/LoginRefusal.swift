@@ -18,8 +18,17 @@ package struct LoginRefusal: Sendable, Hashable, Codable, CustomStringConvertibl
     package var cause: Cause
     /// The error message from PostgreSQL or libpq.
     package var message: String
+    /// Whether the server is a replica that has consistent data, but no snapshot for queries yet. It is not a ``Cause``,
+    /// because earlier releases must be able to read the value.
+    package private(set) var isAwaitingSnapshot: Bool?
 
-    private enum CodingKeys: String, CodingKey { case cause, message = "words" }
+    private enum CodingKeys: String, CodingKey { case cause, message = "words", isAwaitingSnapshot }
+
+    package static var awaitingSnapshot: LoginRefusal {
+        var refusal = LoginRefusal(.other, "the replica is not accepting connections yet")
+        refusal.isAwaitingSnapshot = true
+        return refusal
+    }
 
     package init(_ cause: Cause, _ message: String) {
         self.cause = cause
@@ -46,6 +55,11 @@ package struct LoginRefusal: Sendable, Hashable, Codable, CustomStringConvertibl
             """
             If the Unix socket file was removed, restart PostgreSQL to re-create it, or set \
             postgresql.use_unix_socket to false.
+            """
+        case .other where isAwaitingSnapshot == true:
+            """
+            A replica accepts connections only after the primary's transactions with more than 64 subtransactions have \
+            ended. Wait for those transactions, or terminate them.
             """
         case .other: "Check that the agent's database user can connect to the configured database."
         }

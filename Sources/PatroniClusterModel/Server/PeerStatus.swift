@@ -41,11 +41,15 @@ package struct PeerResponse: Sendable, Hashable, Codable {
     package var syncBeforeDCSRestore: SyncState?
     /// Patroni and older builds do not report it.
     package var replacedData: ReplacedData?
+    package var replayedPosition: LSN?
+    /// See ``StandbyProgress/isReplayBlocked``. Patroni and older builds do not report it.
+    package var isReplayBlocked: Bool?
 
     private enum CodingKeys: String, CodingKey {
         case isInRecovery, position, timeline, tags, hasWatchdogFailed, dcsLastSeen, isReceivingWAL = "isReceiving",
             systemIdentifier
         case failsafePromiseRecipient = "failsafeLeader", site, isUnconfirmedClone, syncBeforeDCSRestore, replacedData
+        case replayedPosition, isReplayBlocked
     }
 
     package init(
@@ -72,6 +76,8 @@ package struct PeerResponse: Sendable, Hashable, Codable {
         let replayed = wal?["replayed_location"]?.int ?? 0
         isInRecovery = recovering
         position = wal == nil ? nil : LSN(number: recovering ? max(received, replayed) : written ?? 0)
+        replayedPosition = wal?["replayed_location"]?.int.flatMap(LSN.init(number:))
+        isReplayBlocked = page["replay_blocked"]?.bool
         timeline = page["timeline"]?.int.flatMap(Timeline.init(number:))
         tags = Tags(page["tags"]?.object ?? JSONObject())
         site = Site(named: page["site"]?.string)

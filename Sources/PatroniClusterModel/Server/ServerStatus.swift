@@ -152,11 +152,13 @@ package struct StandbyProgress: Sendable, Hashable, Codable {
     /// The end of the WAL in `pg_wal`, if it is beyond `replayed`. The replica might already have acknowledged this WAL
     /// to the primary. After a restart, however, PostgreSQL reports no received LSN until this WAL is replayed.
     package var endOfLocalWAL: LSN?
+    /// Whether the replay is waiting for a conflicting query to end.
+    package var isReplayBlocked: Bool?
 
     private enum CodingKeys: String, CodingKey {
         case received, replayed, replicationState, upstream, isReplayPaused, replayedTimestamp, latestUpstreamLSN =
             "latestUpstreamEnd"
-        case endOfLocalWAL
+        case endOfLocalWAL, isReplayBlocked
     }
 
     package init(

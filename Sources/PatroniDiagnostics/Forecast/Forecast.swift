@@ -189,11 +189,17 @@ extension LiveCluster {
         let lostStandbys = names.count(where: cluster.sync.hasStandby)
         guard settings.isSynchronous, lostStandbys > 0 else { return .uninterrupted }
         let rest = names.reduce(self) { $0.without($1) }
-        if settings.isSynchronousModeStrict, rest.synchronousStandbys(of: leader).isEmpty {
-            return .stop(after: .zero ... .zero)
-        }
+        let remaining = rest.synchronousStandbys(of: leader)
+        if settings.isSynchronousModeStrict, remaining.isEmpty { return .stop(after: .zero ... .zero) }
         // With quorum commit, any other standby can confirm instead.
         if cluster.sync.quorum >= lostStandbys { return .uninterrupted }
+        if cluster.sealedFailoverObstacleForReports(settings) == nil,
+            remaining.count >= min(settings.synchronousNodeCount, cluster.sync.standbys.count)
+        {
+            // The bounds include an election in the DCS, and the time in which a cascading replica leaves its upstream.
+            let isCascading = remaining.contains { cluster.upstreamReplica(of: $0, under: leader) != nil }
+            return .pause(.zero ... .seconds(isCascading ? 10 : 6))
+        }
         // The leader detects a closed replication connection immediately, and a stalled one after half of `ttl`. It
         // checks once a second.
         return .pause(.zero...(StalledStandbyDetector.timeout(settings) + .seconds(1)))

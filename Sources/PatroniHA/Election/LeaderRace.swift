@@ -14,7 +14,8 @@ enum LeaderRace {
         when: { $0.isLeaderLockFree && $0.runningServer != nil },
         [
             lockOutcomeRules, [UnfencedLeaderRule.rule], eligibilityRules, RaceUnderFailsafe.rules,
-            RestoredDCSRules.electionRules, RequestedFailoverRace.rules,
+            RestoredDCSRules.electionRules, [RestoredDCSRules.replacementReportedByPeerRule],
+            RequestedFailoverRace.rules,
             [UnrecordedPeerTimelineCheck.rule], RaceComparison.rules,
         ].flatMap(\.self))
 

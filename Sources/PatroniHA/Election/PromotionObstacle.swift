@@ -170,6 +170,7 @@ extension Reason {
         case .peerIsAhead(let peer): .behindOtherMember(peer, situation.lag(behind: peer))
         case .peerHasPriority(let peer, let theirs, let ours):
             .lowerPriority(than: peer, theirs: theirs, ours: ours)
+        case .peerHasLessToReplay(let peer): .other("has more WAL to replay than \(peer)")
         case .peerIsInPreferredSite(_, let site): .outsidePreferredSite(site)
         case .primaryStillAlive(let peer), .formerLeaderRunsWithoutAgent(let peer): .otherMemberStillPrimary(peer)
         case .notPromotingInMaintenanceMode, .dataDirectoryEmptyWhilePaused, .notRunningWhilePaused: .maintenanceMode

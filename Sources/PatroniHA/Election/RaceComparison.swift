@@ -49,7 +49,6 @@ enum RaceComparison {
         ) { situation in
             situation.facts.peers == nil && !situation.otherMembers.isEmpty ? .fetch(.statusOfPeers) : nil
         },
-        RestoredDCSRules.replacementReportedByPeerRule,
         Rule(
             "primary-alive",
             """
@@ -122,6 +121,22 @@ enum RaceComparison {
             """
         ) { situation in
             waitDecisionIfTooFewVotes(situation)
+        },
+        Rule(
+            "peer-has-less-to-replay",
+            """
+            If an otherwise equal member has much less WAL to replay, this member waits up to loop_wait for that member \
+            to win the election, because its promotion is faster.
+            """
+        ) { situation in
+            guard situation.hasLeaderLockBeenFree(forLessThan: situation.settings.loopWait) else { return nil }
+            let preference = situation.sitePreference
+            let better = equallyAdvancedPeers(situation).first {
+                situation.replayBacklog(ofMemberThatReplayed: $0.response?.replayedPosition) < situation.replayBacklog
+                    && failoverPriority(of: $0, in: situation) == situation.observation.tags.failoverPriority
+                    && preference.rank(of: $0.response?.site) == preference.rank(of: situation.observation.site)
+            }
+            return better.map { .endCycle(.peerHasLessToReplay($0.name), again: .milliseconds(200)) }
         },
         Rule(
             "healthiest",

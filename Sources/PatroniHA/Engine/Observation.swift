@@ -32,6 +32,8 @@ package struct Observation: Sendable, Hashable, Codable {
     package var missingLogicalSlots: [String]
     /// Why this replica has received no WAL from its upstream for some time, or nil if no cause is known.
     package var streamingObstacle: StreamingFailure?
+    /// The member in `replicatefrom`, if it has stopped responding and is not streaming again yet.
+    package var failedUpstream: MemberName?
     /// Why the required watchdog is unusable. It is nil if the watchdog works or is not required.
     package var watchdogProblem: String?
     /// The agent has received a request to exit.
@@ -60,7 +62,7 @@ package struct Observation: Sendable, Hashable, Codable {
             watchdogProblem, isAgentShuttingDown = "isShuttingDown"
         case failsafe, sealedFailover = "sealing", nameConflict, dcsRollback = "rollback", hasPendingPromotionRequest =
             "hasPromotionRequest", postgresSuspendedSince = "suspendedSince", isUnconfirmedClone,
-            needsHandoverPreparation
+            needsHandoverPreparation, failedUpstream
     }
 
     package init(

@@ -98,6 +98,7 @@ extension Reason {
             "\(notHealthiest): Wal position of \(peer) is ahead of my wal position"
         case .peerIsInPreferredSite(let peer, let site):
             "\(notHealthiest): \(peer) has the same LSN and is in the preferred site \(site)"
+        case .peerHasLessToReplay(let peer): "\(notHealthiest): \(peer) has the same LSN and less WAL to replay"
         case .peerHasPriority(let peer, let theirs, let ours):
             """
             \(notHealthiest): \(peer) has equally tolerable WAL position and priority \(theirs), while this node has \

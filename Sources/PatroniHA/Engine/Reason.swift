@@ -52,6 +52,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case peerIsAhead(MemberName)
     case peerHasPriority(MemberName, theirs: Int, ours: Int)
     case peerIsInPreferredSite(MemberName, Site)
+    case peerHasLessToReplay(MemberName)
     case notPromotingInMaintenanceMode
     case backingOffAfterFailedPromotion
     case healthiestInLeaderRace
@@ -222,6 +223,7 @@ package enum Reason: Sendable, Hashable, Codable {
         case primaryStillAlive, peerIsAhead, peerHasPriority, peerIsInPreferredSite, notPromotingInMaintenanceMode =
             "notHealthiestWhilePaused", backingOffAfterFailedPromotion =
             "backingOff", healthiestInLeaderRace = "healthiest", lostRace, formerLeaderRunsWithoutAgent, planUnreadable
+        case peerHasLessToReplay
         case lockAcquisitionOutcomeUnknown = "raceUndecided", yieldingToCandidate = "yieldingTo", notSynchronous,
             raceBackoff, notInFailsafeMap, mayHaveFailsafePromise =
             "mayHavePromised", boundByFailsafePromise = "promisedToWait"

@@ -170,6 +170,10 @@ enum RestoredDCSRules {
         """
     ) { situation in
         guard let own = situation.systemIdentifier, !situation.isStandbyCluster else { return nil }
+        // No later rule queries the other members for a manual failover.
+        if situation.facts.peers == nil, !situation.otherMembers.isEmpty, LeaderRace.isManualFailoverToSelf(situation) {
+            return .fetch(.statusOfPeers)
+        }
         for response in (situation.facts.peers ?? []).compactMap(\.response) {
             guard let replaced = response.replacedData else { continue }
             if replaced.systemIdentifiers.contains(own) {

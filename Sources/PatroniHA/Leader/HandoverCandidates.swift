@@ -15,12 +15,16 @@ package struct HandoverCandidates: Sendable, Hashable {
         var advancedAsCandidateAt: Moment
         var isResponding = false
         var isReady = false
+        var isReplayBlocked = false
     }
 
     /// The candidate or the site that an operator specified, or otherwise all eligible members.
     package let members: [Member]
     /// All members except the leader.
     package let replicas: [Member]
+    /// Whether a candidate is ready only while no query blocks its replay. Once the primary has stopped, the promotion
+    /// terminates such queries instead.
+    package var requiresReplay = false
     private let eligibility: PromotionEligibility
     private var receptions: [MemberName: Reception] = [:]
 
@@ -47,6 +51,7 @@ package struct HandoverCandidates: Sendable, Hashable {
             var reception =
                 receptions[peer.name] ?? Reception(position: position, advancedAt: now, advancedAsCandidateAt: now)
             (reception.isResponding, reception.isReady) = (position != nil, isReady(peer))
+            reception.isReplayBlocked = isReplayBlocked(peer)
             if let position, position > reception.position ?? .zero {
                 (reception.position, reception.advancedAt) = (position, now)
                 if reception.isReady { reception.advancedAsCandidateAt = now }
@@ -70,12 +75,18 @@ package struct HandoverCandidates: Sendable, Hashable {
         }
     }
 
+    /// Whether the replay of every candidate is blocked.
+    package var areAllBlocked: Bool {
+        !members.isEmpty && members.allSatisfy { receptions[$0.name]?.isReplayBlocked == true }
+    }
+
     /// Describes for an operator why no candidate has the WAL up to `target`.
     package func shortfall(upTo target: LSN) -> String {
         guard !members.isEmpty else { return "no member is eligible for promotion" }
         return members.map { member in
             guard let reception = receptions[member.name], reception.isResponding, let position = reception.position
             else { return "member \"\(member.name)\" does not report its LSN" }
+            if reception.isReplayBlocked { return "a query on member \"\(member.name)\" is blocking WAL replay" }
             if reception.isReady, position == target {
                 return "member \"\(member.name)\" has not received the checkpoint record at \(target)"
             }
@@ -88,7 +99,11 @@ package struct HandoverCandidates: Sendable, Hashable {
     private func isReady(_ peer: PeerStatus) -> Bool {
         guard members.contains(where: { $0.name == peer.name }), let response = peer.response else { return false }
         return response.isInRecovery && eligibility.permanentPromotionObstacle(for: peer) == nil
-            && eligibility.timelineObstacle(for: response.timeline) == nil
+            && eligibility.timelineObstacle(for: response.timeline) == nil && !isReplayBlocked(peer)
+    }
+
+    private func isReplayBlocked(_ peer: PeerStatus) -> Bool {
+        requiresReplay && peer.response?.isReplayBlocked == true
     }
 
     private func isStalled(_ name: MemberName, for timeout: Duration, at now: Moment) -> Bool {

@@ -299,7 +299,7 @@ enum SealedFailover {
             "another-is-ahead",
             """
             If another synchronous standby in the sealed failover has more WAL, this member lets that standby take \
-            over. Ties are decided by site, by failover priority and then by member name.
+            over. Ties are decided by site, by failover priority, by the WAL left to replay and then by member name.
             """
         ) {
             situation in
@@ -356,7 +356,12 @@ enum SealedFailover {
         let (rank, ownRank) = (preference.rank(of: other.site), preference.rank(of: situation.observation.site))
         if rank != ownRank { return rank > ownRank }
         let (priority, ours) = (other.tags.failoverPriority, situation.observation.tags.failoverPriority)
-        return priority == ours ? other.name < situation.me : priority > ours
+        if priority != ours { return priority > ours }
+        // A published backlog is never smaller than the current one, so two members never wait for each other.
+        let backlog = situation.replayBacklog(ofMemberThatReplayed: other.replayedPosition)
+        let isCompared = sealedStandbys(situation).allSatisfy { $0.sealedFailoverStatus?.comparesReplay == true }
+        return isCompared && backlog != situation.replayBacklog
+            ? backlog < situation.replayBacklog : other.name < situation.me
     }
 }
 

@@ -9,6 +9,8 @@ import PatroniSupport
 /// If packets are lost only from a standby to the primary, the standby's state remains `streaming`. Commits then hang
 /// until TCP or `wal_sender_timeout` times out. This check runs every second and removes the standby within `ttl`, so a
 /// lost standby never blocks writes for longer than a lost primary would.
+///
+/// A standby whose agent has also stopped accepting heartbeats is ``unresponsive`` much sooner.
 package struct StalledStandbyDetector: Sendable, Hashable {
     private struct StandbyRecord: Sendable, Hashable {
         /// The normalized member name.
@@ -18,6 +20,8 @@ package struct StalledStandbyDetector: Sendable, Hashable {
         var unconfirmedWALSince: Moment?
         /// The LSN that a stalled standby must confirm before it can be synchronous again.
         var catchUpTarget: LSN?
+        /// The LSN that an unresponsive standby must confirm before it counts as responsive again.
+        var recoveryTarget: LSN?
     }
 
     private var entries: [StandbyRecord] = []
@@ -26,6 +30,14 @@ package struct StalledStandbyDetector: Sendable, Hashable {
 
     /// How long a standby can go without confirming pending WAL.
     package static func timeout(_ settings: ClusterSettings) -> Duration { settings.ttl / 2 }
+
+    /// The time without an accepted heartbeat after which a standby can be unresponsive. It tolerates two lost heartbeats.
+    package static let heartbeatTimeout = Heartbeat.period * 3
+
+    /// The standbys that neither accept heartbeats nor confirm pending WAL. Their nodes have probably failed.
+    package var unresponsive: Set<String> { Set(entries.lazy.filter { $0.recoveryTarget != nil }.map(\.name)) }
+
+    func confirmedLSN(of name: String) -> LSN? { entries.first { $0.name == name }?.confirmedLSN }
 
     /// The standbys that commits must not wait for.
     package var stalled: Set<String> { Set(entries.lazy.filter { $0.catchUpTarget != nil }.map(\.name)) }
@@ -61,6 +73,12 @@ package struct StalledStandbyDetector: Sendable, Hashable {
                 entry.catchUpTarget = entry.catchUpTarget ?? end
             }
             if let least = entry.catchUpTarget, position >= least { entry.catchUpTarget = nil }
+            if let since = entry.unconfirmedWALSince, view.now - since >= Heartbeat.period,
+                let age = view.heartbeatAges[name], age >= Self.heartbeatTimeout
+            {
+                entry.recoveryTarget = entry.recoveryTarget ?? end
+            }
+            if let least = entry.recoveryTarget, position >= least { entry.recoveryTarget = nil }
             return entry
         }
     }

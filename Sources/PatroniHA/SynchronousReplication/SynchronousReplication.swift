@@ -20,6 +20,8 @@ package struct SynchronousReplication: Sendable, Hashable {
         package var now: Moment
         /// The deadline for standbys to reconnect to a primary that has just started (HA-191).
         package var reconnectDeadline: Moment?
+        /// The time since each member last accepted a heartbeat, keyed by normalized name.
+        package var heartbeatAges: [String: Duration] = [:]
 
         package init(
             me: MemberName, site: Site? = nil, settings: ClusterSettings, members: [Member], sync: SyncState,
@@ -99,6 +101,8 @@ package struct SynchronousReplication: Sendable, Hashable {
     private var wasQuorumMode = false
     /// Tracks whether the standbys keep confirming WAL.
     package private(set) var stallDetector = StalledStandbyDetector()
+    /// The unresponsive standbys that are not selected, because others can replace them.
+    package private(set) var replacedStandbys: Set<String> = []
     /// Whether no eligible standby has been streaming since this member became the leader.
     private var isAwaitingFirstStandby = true
     /// Whether commits block because strict mode is on and no eligible standby is streaming.
@@ -157,7 +161,9 @@ package struct SynchronousReplication: Sendable, Hashable {
         // A standby that reports this leader as unreachable confirms nothing, even if it is still listed as streaming.
         let unreachable = input.members.filter { $0.sealedFailoverStatus?.unreachableLeader == input.me }.map(
             \.name.lowercasedApplicationName)
-        let stalled = stallDetector.stalled.union(unreachable)
+        var stalled = stallDetector.stalled.union(unreachable)
+        replacedStandbys = replaceableStandbys(input, stalled: stalled)
+        stalled.formUnion(replacedStandbys)
         var picked = Self.selectStandbys(input, stalled: stalled)
         if !countsVotes { picked += Self.departingStandbys(input, replacedBy: picked, stalled: stalled) }
         if !picked.isEmpty { isAwaitingFirstStandby = false }

@@ -76,7 +76,7 @@ extension SynchronousReplication {
     /// Selects up to `synchronous_node_count` standbys, best first (HA-178 to HA-181). With quorum commit, all
     /// eligible standbys are returned, because any of them can confirm a commit.
     package static func selectStandbys(_ input: StepInput, stalled: Set<String> = []) -> [MemberName] {
-        let candidates = candidates(input)
+        let candidates = candidates(input, stalled: stalled)
         // Measure the lag against the most advanced candidate or, if there is only one candidate, against the primary
         // (HA-180).
         let most = candidates.count > 1 ? candidates.map(\.position).max() : nil
@@ -130,13 +130,14 @@ extension SynchronousReplication {
     }
 
     /// Returns the running members that stream from this server and can be synchronous, best first.
-    private static func candidates(_ input: StepInput) -> [Candidate] {
+    private static func candidates(_ input: StepInput, stalled: Set<String>) -> [Candidate] {
         let members = input.members.filter { $0.isRunning && $0.tags.canBeSynchronous && !$0.name.matches(input.me) }
         let streams = input.status.streams.filter {
             $0.confirmedLSN(forSynchronousCommit: input.status.synchronousCommitLevel) != nil
         }
+        let upstreams = streams.filter { !stalled.contains($0.name.lowercasedApplicationName) }
         var candidates: [Candidate] = []
-        for member in members where input.sitePolicy.allows(member.site) && !isCascading(member, members, streams) {
+        for member in members where input.sitePolicy.allows(member.site) && !isCascading(member, members, upstreams) {
             let own = streams.filter { $0.name.matches(member.name) }.map {
                 Candidate(
                     member: member, syncState: $0.syncState,

@@ -60,7 +60,7 @@ struct CycleLayer {
             upgrades: operations.upgrades.supervisor, restores: operations.restores.supervisor,
             claims: OperationClaimKeeper(cluster: state.cluster, lease: state.lease, dcs: ports.dcs, time: ports.time),
             rollbackHandler: leadership.dcsRollbackHandler, citusCoordinator: status.citusCoordinator,
-            walReceiver: status.walReceiver,
+            walReceiver: status.walReceiver, cascade: status.cascade,
             observations: leadership.observationBuilder, notifications: notifications, stateFiles: services.stateFiles,
             syncReplication: leadership.syncReplication, applier: services.configApplier, time: ports.time)
         haCycle = HACycle(

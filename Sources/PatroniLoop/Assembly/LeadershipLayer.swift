@@ -51,7 +51,7 @@ struct LeadershipLayer {
             jobs: state.jobs, lease: state.lease, requests: state.requests, failsafe: state.failsafe,
             seals: status.sealKeeper, suspension: suspension, duplicates: status.memberKeyGuard,
             cloneGuard: state.cloneGuard,
-            walReceiver: status.walReceiver,
+            walReceiver: status.walReceiver, cascade: status.cascade,
             leaseGuard: ports.leaseGuard, time: ports.time)
         failsafeService = FailsafeService(
             config: state.config, cluster: state.cluster, postgres: state.postgres, lease: state.lease,

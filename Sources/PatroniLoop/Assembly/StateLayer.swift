@@ -39,8 +39,8 @@ struct StateLayer {
         takeoverLists = TakeoverLists(
             config: config, cluster: cluster, ruleState: ruleState, jobs: jobs, requests: requests, dcs: ports.dcs,
             leaseGuard: ports.leaseGuard, time: ports.time, log: ports.logger)
-        syncPlanner = SyncPlanner(config: config, time: ports.time, log: ports.logger)
         heartbeatFailures = HeartbeatFailures()
+        syncPlanner = SyncPlanner(config: config, heartbeats: heartbeatFailures, time: ports.time, log: ports.logger)
         cloneGuard = CloneGuard(
             config: config, cluster: cluster, postgres: postgres, bootstrapper: ports.server.bootstrapper,
             time: ports.time)

@@ -7,6 +7,7 @@ struct StatusLayer {
     let sealKeeper: SealKeeper
     let memberKeyGuard: MemberKeyGuard
     let walReceiver: WALReceiverMonitor
+    let cascade: CascadeMonitor
     let citusWorker: CitusWorker
     let citusCoordinator: CitusCoordinator
     let memberStatus: MemberStatus
@@ -31,6 +32,9 @@ struct StatusLayer {
             config: state.config, cluster: state.cluster, ruleState: state.ruleState, jobs: state.jobs,
             wakeUp: state.wakeUp,
             replication: ports.server.replication, time: ports.time)
+        cascade = CascadeMonitor(
+            config: state.config, cluster: state.cluster, requests: state.requests, wakeUp: state.wakeUp,
+            peers: ports.peers, monitor: ports.server.monitor, time: ports.time, log: ports.logger)
         citusWorker = CitusWorker(
             config: state.config, lease: state.lease, citus: ports.citus, peers: ports.peers, time: ports.time,
             log: ports.logger)

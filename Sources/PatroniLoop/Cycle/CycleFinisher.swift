@@ -28,6 +28,7 @@ final class CycleFinisher {
     private let rollbackHandler: DCSRollbackHandler
     private let citusCoordinator: CitusCoordinator
     private let walReceiver: WALReceiverMonitor
+    private let cascade: CascadeMonitor
     private let observations: ObservationBuilder
     private let notifications: NotificationService
     private let stateFiles: StateFiles
@@ -42,7 +43,7 @@ final class CycleFinisher {
         upgradeFiles: UpgradeFiles, upgrades: ReplacementSupervisor<MajorUpgrade>,
         restores: ReplacementSupervisor<ClusterRestore>, claims: OperationClaimKeeper,
         rollbackHandler: DCSRollbackHandler, citusCoordinator: CitusCoordinator,
-        walReceiver: WALReceiverMonitor,
+        walReceiver: WALReceiverMonitor, cascade: CascadeMonitor,
         observations: ObservationBuilder, notifications: NotificationService, stateFiles: StateFiles,
         syncReplication: SyncReplicationManager, applier: ConfigurationApplier, time: any TimeSource
     ) {
@@ -64,6 +65,7 @@ final class CycleFinisher {
         self.rollbackHandler = rollbackHandler
         self.citusCoordinator = citusCoordinator
         self.walReceiver = walReceiver
+        self.cascade = cascade
         self.observations = observations
         self.notifications = notifications
         self.stateFiles = stateFiles
@@ -96,6 +98,7 @@ final class CycleFinisher {
         claims.reconcileInBackground()
         citusCoordinator.reconcileNodes()
         walReceiver.wakeIfStalled()
+        cascade.startIfNeeded()
         walReceiver.diagnoseIfStalled(upstream: observations.desiredUpstream())
         notifications.sendNotifications()
         await applier.applyRole()

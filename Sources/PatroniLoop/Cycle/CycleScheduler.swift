@@ -6,8 +6,8 @@ import PatroniPlatform
 import PatroniSupport
 
 final class CycleScheduler {
-    /// How often a primary checks its synchronous standbys between cycles.
-    private static let syncPollInterval: Duration = .seconds(1)
+    /// How long a check of the synchronous standbys between cycles waits for them to catch up.
+    private static let syncCatchUpTimeout: Duration = .seconds(1)
 
     private let config: ActiveConfiguration
     private let lease: LeaseStatus
@@ -51,11 +51,11 @@ final class CycleScheduler {
     private func waitPollingSyncStandbys(until deadline: Moment, isolation: isolated any Actor = #isolation) async {
         var deadline = deadline
         while true {
-            let next = syncReplication.needsPollingBetweenCycles ? min(deadline, now + Self.syncPollInterval) : deadline
+            let next = syncReplication.pollInterval.map { min(deadline, now + $0) } ?? deadline
             let cause = await wakeUp.wait(until: next, time: time)
             rateLimiter.recordWakeUp(cause)
             if cause != nil || now >= deadline { return }
-            if let delay = await syncReplication.reconcile(until: min(deadline, now + Self.syncPollInterval)) {
+            if let delay = await syncReplication.reconcile(until: min(deadline, now + Self.syncCatchUpTimeout)) {
                 deadline = min(deadline, now + delay)
             }
         }

@@ -190,7 +190,7 @@ final class HeartbeatService {
         var hint = " HINT: If it is running, check its restapi.allowlist, restapi.authentication and TLS settings."
         switch response {
         case .promisedNoTakeover:
-            if heartbeatFailures.recordSuccess(of: name) {
+            if heartbeatFailures.recordSuccess(of: name, at: now) {
                 log.info("member \"\(name)\" is accepting heartbeats again")
             }
             return

@@ -27,17 +27,21 @@ final class HandoverMonitor {
     private var now: Moment { time.now }
 
     /// Waits until a candidate has received the WAL up to `target`, while the primary keeps accepting writes. Returns
-    /// the reason for giving up if no candidate receives any WAL for `retry_timeout`. Returns nil early if the task is
-    /// cancelled or the switchover is no longer requested.
-    func waitForCandidate(in cluster: Cluster, toReach target: LSN, while isRequested: () -> Bool) async -> String? {
+    /// the reason for giving up if no candidate receives and replays WAL for `retry_timeout`. Returns nil early if the
+    /// task is cancelled or the switchover is no longer requested.
+    func waitForCandidate(in cluster: Cluster, toReach target: LSN, while isRequested: () -> Bool) async
+        -> CancelledSwitchover?
+    {
         var candidates = HandoverCandidates(leader: config.memberName, cluster: cluster, settings: config.settings)
+        candidates.requiresReplay = true
         while isRequested(), !Task.isCancelled {
-            if postgres.status == .stopped { return "PostgreSQL has stopped on the leader" }
+            if postgres.status == .stopped { return .init(reason: "PostgreSQL has stopped on the leader", at: now) }
             let statuses = await peers.status(of: candidates.members, by: now + .seconds(2))
             if candidates.first(among: statuses, where: { $0 >= target }) != nil { break }
             candidates.record(statuses, at: now)
             if candidates.areAllStalled(for: config.settings.retryTimeout, at: now) {
-                return candidates.shortfall(upTo: target)
+                return .init(
+                    reason: candidates.shortfall(upTo: target), mightLoseCommits: !candidates.areAllBlocked, at: now)
             }
             await time.sleep(until: now + .milliseconds(50))
         }

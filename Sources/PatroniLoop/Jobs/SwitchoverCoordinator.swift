@@ -76,7 +76,7 @@ final class SwitchoverCoordinator {
             let obstacle = await handover.waitForCandidate(
                 in: state, toReach: hasWrittenRecord ? LSN(position.rawValue + 1) : position,
                 while: isRequested)
-            if let obstacle { return await cancel(request, because: obstacle) }
+            if let obstacle { return await cancel(request, obstacle) }
         }
         if Task.isCancelled { return .cancelled }
         jobs.recordPreparedRequest(request)
@@ -84,14 +84,18 @@ final class SwitchoverCoordinator {
     }
 
     private func cancel(_ request: FailoverRequest, because reason: String) async -> JobOutcome {
-        log.warning("cancelling the switchover, because it could lose commits: \(reason)")
-        board.recordCancelledSwitchover(CancelledSwitchover(reason: reason, at: time.now))
+        await cancel(request, CancelledSwitchover(reason: reason, at: time.now))
+    }
+
+    private func cancel(_ request: FailoverRequest, _ cancellation: CancelledSwitchover) async -> JobOutcome {
+        log.warning("cancelling the switchover, because \(cancellation.explanation)")
+        board.recordCancelledSwitchover(cancellation)
         // If the request remains in the DCS, the rules attempt the switchover again.
         if case .unknown(let failure) = await dcs.writeFailover(
             nil, ifVersion: request.version, by: lease.dcsRequestDeadline())
         {
             log.warning("could not remove the switchover request from the DCS: \(failure)")
         }
-        return .switchoverCancelled(reason)
+        return .switchoverCancelled(cancellation.reason)
     }
 }

@@ -21,6 +21,7 @@ final class ObservationBuilder {
     private let duplicates: MemberKeyGuard
     private let cloneGuard: CloneGuard
     private let walReceiver: WALReceiverMonitor
+    private let cascade: CascadeMonitor
     private let leaseGuard: any LeaseGuard
     private let time: any TimeSource
 
@@ -28,7 +29,7 @@ final class ObservationBuilder {
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
         jobs: JobStatus, lease: LeaseStatus, requests: RequestQueue, failsafe: FailsafeMembership, seals: SealKeeper,
         suspension: SuspensionController, duplicates: MemberKeyGuard, cloneGuard: CloneGuard,
-        walReceiver: WALReceiverMonitor,
+        walReceiver: WALReceiverMonitor, cascade: CascadeMonitor,
         leaseGuard: any LeaseGuard, time: any TimeSource
     ) {
         self.config = config
@@ -44,6 +45,7 @@ final class ObservationBuilder {
         self.duplicates = duplicates
         self.cloneGuard = cloneGuard
         self.walReceiver = walReceiver
+        self.cascade = cascade
         self.leaseGuard = leaseGuard
         self.time = time
     }
@@ -73,6 +75,7 @@ final class ObservationBuilder {
             failsafe: failsafe.snapshotForRules)
         observation.site = config.local.site
         observation.streamingObstacle = walReceiver.streamingObstacle
+        observation.failedUpstream = cascade.failedUpstream
         observation.watchdogProblem = leaseGuard.stepDownReason
         observation.sealedFailover = seals.snapshotForRules
         observation.isUnconfirmedClone = cloneGuard.isListedForPreviousData ? true : nil

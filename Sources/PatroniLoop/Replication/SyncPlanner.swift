@@ -13,11 +13,13 @@ final class SyncPlanner {
     private(set) var standbyReconnectDeadline: Moment?
 
     private let config: ActiveConfiguration
+    private let heartbeats: HeartbeatFailures
     private let time: any TimeSource
     private let log: Logger
 
-    init(config: ActiveConfiguration, time: any TimeSource, log: Logger) {
+    init(config: ActiveConfiguration, heartbeats: HeartbeatFailures, time: any TimeSource, log: Logger) {
         self.config = config
+        self.heartbeats = heartbeats
         self.time = time
         self.log = log
     }
@@ -35,10 +37,11 @@ final class SyncPlanner {
     /// Returns the next step towards the desired synchronous replication state. Also logs a warning when a standby
     /// stalls, or when another client starts streaming under a standby's name.
     func nextStep(in cluster: Cluster, status: SynchronousStatus) -> SynchronousReplication.Step {
-        let view = SynchronousReplication.StepInput(
+        var view = SynchronousReplication.StepInput(
             me: me, site: config.local.site, settings: settings, members: cluster.members, sync: cluster.sync,
             status: status, now: now,
             reconnectDeadline: standbyReconnectDeadline)
+        view.heartbeatAges = heartbeats.heartbeatAges(at: now)
         let previous = plan
         let step = plan.nextStep(view)
         if plan.lacksRequiredStandby, !previous.lacksRequiredStandby {
@@ -58,6 +61,10 @@ final class SyncPlanner {
                 """
             )
         }
+        for name in cluster.sync.standbys
+        where plan.replacedStandbys.subtracting(previous.replacedStandbys).contains(name.lowercasedApplicationName) {
+            log.warning("replacing synchronous standby \"\(name)\": it accepts no heartbeats and confirms no WAL")
+        }
         for name in plan.namesUsedByOtherClients where !previous.namesUsedByOtherClients.contains(name) {
             log.warning(
                 """
@@ -67,6 +74,13 @@ final class SyncPlanner {
             )
         }
         return step
+    }
+
+    /// Returns how soon `standbys` must be checked again: within a second, or when the heartbeats of one of them time out.
+    func pollInterval(for standbys: [MemberName]) -> Duration {
+        let ages = heartbeats.heartbeatAges(at: now)
+        let oldest = standbys.compactMap { ages[$0.lowercasedApplicationName] }.max() ?? .zero
+        return min(.seconds(1), max(.milliseconds(200), StalledStandbyDetector.heartbeatTimeout - oldest))
     }
 
     /// Records the outcome of a write to `/sync`.

@@ -54,9 +54,11 @@ final class SyncReplicationManager {
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
-    /// Whether the standbys must also be checked between cycles. Commits hang while a synchronous standby is down.
-    var needsPollingBetweenCycles: Bool {
-        settings.managesSynchronousStandbys && lease.isValid && postgres.status.isPrimary
+    /// How soon the standbys must be checked between cycles, or nil if they need no check. Commits hang while a
+    /// synchronous standby is down.
+    var pollInterval: Duration? {
+        guard settings.managesSynchronousStandbys, lease.isValid, postgres.status.isPrimary else { return nil }
+        return syncPlanner.pollInterval(for: cluster.current?.sync.standbys ?? [])
     }
 
     /// Whether a new primary should briefly postpone its checkpoint, so that its first synchronous standby can connect.

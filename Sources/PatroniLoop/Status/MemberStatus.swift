@@ -75,6 +75,8 @@ final class MemberStatus {
 
     private var serverState: MemberState {
         switch postgres.status {
+        // Health checks and rolling restarts must not count a replica that accepts no connections.
+        case .running(let server) where server.loginRefusal?.isAwaitingSnapshot == true: return .starting
         case .running, .unresponsive: return .running
         case .starting: return .starting
         case .stopped:

@@ -25,6 +25,7 @@ extension StatusSnapshot {
     package func updated(with reading: ServerStatusQueryResult) -> StatusSnapshot {
         var fresh = self
         fresh.walSenders = reading.walSenders
+        if server.loginRefusal?.isAwaitingSnapshot == true, reading.status?.running == nil { return fresh }
         if let status = reading.status, reading.requestedAt >= serverObservedAt {
             fresh.server = status.keepingNewerTimeline(from: server).reporting(
                 sharedTimeline: lastTimelineSharedWithCluster)

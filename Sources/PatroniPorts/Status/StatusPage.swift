@@ -36,6 +36,7 @@ package enum StatusPage {
         if server.isQuorumStandby { out["quorum_standby"] = true }
         out["timeline"] = response.timeline.map { .int(Int64($0.rawValue)) } ?? .null
         if let state = server.standbyProgress?.replicationState { out["replication_state"] = .string(state) }
+        if server.standbyProgress?.isReplayBlocked == true { out["replay_blocked"] = true }
         if !snapshot.walSenders.isEmpty { out["replication"] = .array(snapshot.walSenders.map(\.json)) }
         return out
     }

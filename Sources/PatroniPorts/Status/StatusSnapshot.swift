@@ -141,12 +141,17 @@ package struct StatusSnapshot: Sendable, Hashable {
 /// A switchover that this leader has cancelled because it could have lost commits.
 package struct CancelledSwitchover: Sendable, Hashable {
     package var reason: String
+    package var mightLoseCommits: Bool
     package var at: Moment
 
-    package init(reason: String, at: Moment) {
+    package init(reason: String, mightLoseCommits: Bool = true, at: Moment) {
         self.reason = reason
+        self.mightLoseCommits = mightLoseCommits
         self.at = at
     }
+
+    /// A clause that follows "because".
+    package var explanation: String { mightLoseCommits ? "it could lose commits: \(reason)" : reason }
 }
 
 /// Holds the latest status snapshot. The agent writes it and the REST API reads it, without waiting for each other.

@@ -30,6 +30,7 @@ final class ServerMonitor {
     private let upgrade: any UpgradeStateReporting
     private let liveness: LivenessMonitor
     private let dataSize: DatabaseSizeCache
+    private let snapshotWait: SnapshotWaitProbe
 
     /// The result of the last successful status query. It fills in missing details while PostgreSQL rejects the agent's
     /// login.
@@ -61,6 +62,7 @@ final class ServerMonitor {
         changeEvents = base.cycleTriggerStream
         liveness = LivenessMonitor(time: base.time)
         dataSize = DatabaseSizeCache(time: base.time)
+        snapshotWait = base.snapshotWait
     }
 
     // MARK: Observing the server
@@ -143,6 +145,9 @@ final class ServerMonitor {
             lastSuccessfulStatus = (postmaster.pid, running)
             configuration.recordAcceptedConnection()
             return response
+        }
+        if response == .starting, let server = await snapshotWait.observe(postmaster, by: deadline) {
+            return .running(server)
         }
         guard let refusal = await connections.statusInspector.loginRefusal else { return response }
         let fallback = FallbackStatusProbe(

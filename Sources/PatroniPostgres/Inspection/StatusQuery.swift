@@ -22,7 +22,9 @@ enum StatusQuery {
          r.sender_host, r.sender_port, current_setting('restore_command') AS restore_command,
          \(SQLRow.epochMicrosecondsSQL("pg_postmaster_start_time()")) AS started, \(SQLRow.epochMicrosecondsSQL("pg_conf_load_time()")) AS reloaded,
          current_setting('server_version_num') AS version, c.timeline_id AS checkpoint_timeline,
-         current_setting('recovery_min_apply_delay') AS apply_delay
+         current_setting('recovery_min_apply_delay') AS apply_delay,
+         CASE WHEN pg_is_in_recovery() AND pg_last_wal_receive_lsn() > pg_last_wal_replay_lsn()
+          THEN EXISTS (\(RecoveryConflict.blockedReplayQuery)) END AS is_blocked
          FROM pg_stat_get_wal_receiver() AS r, pg_control_checkpoint() AS c
         """)
 
@@ -71,10 +73,12 @@ enum StatusQuery {
             if isStreaming, let host = row["sender_host"], let port = row.int("sender_port") {
                 upstream = Endpoint(host: host, port: Int(port))
             }
-            return StandbyProgress(
+            var progress = StandbyProgress(
                 received: received, replayed: row.lsn("replayed") ?? .zero, replicationState: state,
                 upstream: upstream, isReplayPaused: row.bool("is_paused"), replayedTimestamp: row.time("replayed_time"),
                 latestUpstreamLSN: row.lsn("latest_end"))
+            if row.bool("is_blocked") { progress.isReplayBlocked = true }
+            return progress
         }
     }
 }

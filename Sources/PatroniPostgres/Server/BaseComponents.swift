@@ -16,6 +16,7 @@ package struct BaseComponents {
     package let connections: ServerConnections
     package let writer: ConfigurationWriter
     let scripts: ScriptRunner
+    let snapshotWait: SnapshotWaitProbe
     /// Kills the server if the agent cannot stop it in time.
     let fencer: FencerGuard?
     let virtualIP: VirtualIPGuard?
@@ -40,6 +41,7 @@ package struct BaseComponents {
         instance = LocalInstance(configuration, cluster: cluster, binaries: binaries, time: time)
         tracker = PostmasterTracker(instance: instance, fencer: fencer, changes: cycleTrigger, time: time, log: logger)
         connections = ServerConnections(instance: instance, time: time)
+        snapshotWait = SnapshotWaitProbe(instance: instance, time: time)
         writer = ConfigurationWriter(instance: instance, tracker: tracker, time: time, log: logger)
     }
 }

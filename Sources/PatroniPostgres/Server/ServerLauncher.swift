@@ -22,6 +22,7 @@ struct ServerLauncher {
     private let preparer: DataDirectoryPreparer
     private let shutdown: ShutdownSupervisor
     private let virtualIP: VirtualIPGuard?
+    private let snapshotWait: SnapshotWaitProbe
 
     init(
         _ base: BaseComponents, configuration: ConfigurationManager, restarts: PendingRestartTracker,
@@ -39,6 +40,7 @@ struct ServerLauncher {
         preparer = DataDirectoryPreparer(base)
         shutdown = ShutdownSupervisor(base)
         virtualIP = base.virtualIP
+        snapshotWait = base.snapshotWait
     }
 
     /// Determines the configuration for `role` and launches the server with it.
@@ -100,7 +102,11 @@ struct ServerLauncher {
         virtualIP?.serverWasStarted(started.process, asPrimary: asPrimary)
         configuration.recordLaunch()
         log.info("postmaster pid=\(started.pid)")
-        let outcome = await started.waitUntilReady(by: time.now + timeout, asPrimary: asPrimary)
+        let launchTime = time.now
+        let outcome =
+            asPrimary
+            ? await started.waitUntilReady(by: launchTime + timeout, asPrimary: true)
+            : await waitForReplica(started, by: launchTime + timeout)
         if asPrimary {
             try await shutdown.stopPrimaryIfLeaseExpiredOrCancelled(started, acceptsWrites: outcome == .ready)
         }
@@ -108,13 +114,24 @@ struct ServerLauncher {
         case .ready: await backUpConfigurationFiles(parameters, server)
         case .stillStarting:
             if JobToken.current.isCancelled { throw JobFailure("cancelled while waiting for PostgreSQL to start") }
-            log.warning("PostgreSQL is still starting after \(timeout.wholeSeconds) s")
+            log.warning("PostgreSQL is still starting after \((time.now - launchTime).wholeSeconds) s")
         case .exited(let status):
             let failure = await diagnoseFailedStart(launch, server, status: status, previousLogList: previousLogList)
             if parameters["unix_socket_directories"] == nil {
                 await preparer.removeEmptyLockFilesInDefaultDirectories(server)
             }
             throw failure
+        }
+    }
+
+    /// The wait ends early if the replica is only waiting for a snapshot, because a running job prevents its election.
+    private func waitForReplica(_ postmaster: Postmaster, by deadline: Moment) async -> StartOutcome {
+        while true {
+            let outcome = await postmaster.waitUntilReady(by: min(deadline, time.now + .seconds(1)))
+            guard outcome == .stillStarting, time.now < deadline, !Task.isCancelled,
+                JobToken.current.reasonToAbort(at: time.now) == nil,
+                await snapshotWait.observe(postmaster, by: deadline) == nil
+            else { return outcome }
         }
     }
 

@@ -141,12 +141,16 @@ import Testing
     }
 
     @Test func `commits wait for a synchronous standby until it is given up`() {
-        #expect(LiveCluster.synchronous().forecast(.hostFailure("beta")).maximumDowntime == .seconds(16))
+        #expect(LiveCluster.synchronous().forecast(.hostFailure("beta")).maximumDowntime == .seconds(6))
+        let withoutHeartbeats = LiveCluster.synchronous().settings { $0.allowsSealedFailover = false }
+        for live in [withoutHeartbeats, LiveCluster.synchronous().tagged("gamma", "nosync")] {
+            #expect(live.forecast(.hostFailure("beta")).maximumDowntime == .seconds(16))
+        }
         #expect(LiveCluster.synchronous().forecast(.hostFailure("gamma")).writes == .uninterrupted)
         #expect(
             LiveCluster.synchronous(.quorum, ["beta", "gamma"]).forecast(.hostFailure("beta")).writes == .uninterrupted)
         let strict = LiveCluster.synchronous().settings { $0.isSynchronousModeStrict = true }
-        #expect(strict.forecast(.hostFailure("beta")).maximumDowntime == .seconds(16), "gamma takes its place")
+        #expect(strict.forecast(.hostFailure("beta")).maximumDowntime == .seconds(6), "gamma takes its place")
         let last = strict.tagged("gamma", "nosync").forecast(.hostFailure("beta"))
         #expect(last.maximumDowntime == nil)
     }

@@ -29,6 +29,10 @@ import Testing
             world: { $0.upstream = .needsReload }, fires: "following/change-upstream",
             then: .begins(.follow(.member("gamma"), restart: false))),
         Row(
+            "the upstream has failed", cascading(at: 100, upstreamAt: 100).with { $0.failedUpstream = "gamma" },
+            memory: { $0.configuredUpstream = .member("gamma") }, world: { $0.upstream = .needsReload },
+            fires: "following/change-upstream", then: .begins(.follow(.member("alpha"), restart: false))),
+        Row(
             "lag alone is no reason for a bypass", cascading(at: 99, upstreamAt: 100),
             memory: { $0.configuredUpstream = .member("gamma") }, world: { $0.upstream = .needsReload },
             fires: "following/change-upstream", then: .begins(.follow(.member("gamma"), restart: false))),

@@ -165,6 +165,15 @@ import Testing
             world: { $0.peers = [.standby("alpha")] }, fires: "leader-race/healthiest", doing: [.acquireLeaderLock],
             then: .begins(.promote)),
 
+        Row(
+            "an equal member has less WAL to replay", beta.server(.standby(at: 1 << 30, replayed: 100)),
+            world: { $0.peers = [.standby("gamma", at: 1 << 30).with { $0.replayedPosition = LSN(1 << 30) }] },
+            fires: "leader-race/peer-has-less-to-replay", then: .settles(.peerHasLessToReplay("gamma"))),
+        Row(
+            "a small backlog is no reason to wait", beta.server(.standby(at: 1 << 20, replayed: 100)),
+            world: { $0.peers = [.standby("gamma", at: 1 << 20).with { $0.replayedPosition = LSN(1 << 20) }] },
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
+
         // Primaries
         Row(
             "the old primary goes on writing: don't fork", beta, world: { $0.peers = [.primary("alpha", at: 90)] },

@@ -107,6 +107,11 @@ extension Observation {
             },
             fires: "leader-race/replacement-reported-by-peer", then: .settles(.dataPredatesRestore)),
         Row(
+            "even if it is the candidate of a manual failover", election.asked(.failover(to: "beta")),
+            world: {
+                $0.peers = [.standby("gamma", at: 50).with { $0.replacedData = .init(systemIdentifiers: [.ours]) }]
+            }, fires: "leader-race/replacement-reported-by-peer", then: .settles(.dataPredatesMajorUpgrade)),
+        Row(
             "but is promoted if it has the data of both", election.listing("alpha", "beta"),
             world: {
                 let replaced = ReplacedData(systemIdentifiers: [.foreign], beforeTimeline: Timeline(1))

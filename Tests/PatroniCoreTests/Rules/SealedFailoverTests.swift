@@ -34,6 +34,13 @@ extension Observation {
         }.gamma { $0.sealedFailoverStatus?.sealedTakeoverListVersion = KeyVersion(5) }
     }
 
+    /// Both have the same WAL, but only gamma has replayed it.
+    fileprivate static var withBacklog: Observation {
+        sealed.server(.standby(at: 1 << 30, replayed: 100)).gamma {
+            ($0.position, $0.replayedPosition) = (LSN(1 << 30), LSN(1 << 30))
+        }
+    }
+
     fileprivate func gamma(_ change: (inout Member) -> Void) -> Observation {
         cluster { $0.change("gamma") { change(&$0) } }
     }
@@ -132,6 +139,13 @@ extension Seal {
         Row(
             "gamma has the same and a higher priority", .sealed.gamma { $0.tags.values["failover_priority"] = 5 },
             fires: "sealed-failover/another-is-ahead", then: .settles(.yieldingTakeover(to: "gamma"))),
+        Row(
+            "gamma has the same and less to replay",
+            .withBacklog.gamma { $0.sealedFailoverStatus?.comparesReplay = true },
+            fires: "sealed-failover/another-is-ahead", then: .settles(.yieldingTakeover(to: "gamma"))),
+        Row(
+            "an earlier release on gamma would wait for beta", .withBacklog, fires: "sealed-failover/take-over",
+            doing: [.takeOverInSealedFailover], then: .begins(.promote)),
         Row(
             "enough have sealed, and nobody has more", .sealed, fires: "sealed-failover/take-over",
             doing: [.takeOverInSealedFailover],

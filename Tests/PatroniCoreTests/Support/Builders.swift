@@ -92,9 +92,12 @@ extension ServerStatus {
             RunningServer(recovery: .standby(progress), timeline: Timeline(1), version: 150_018))
     }
 
-    static func standby(at position: UInt64 = 100, timeline: UInt32? = 1, streaming: Bool = true) -> ServerStatus {
+    static func standby(
+        at position: UInt64 = 100, replayed: UInt64? = nil, timeline: UInt32? = 1, streaming: Bool = true
+    ) -> ServerStatus {
         let progress = StandbyProgress(
-            received: LSN(position), replayed: LSN(position), replicationState: streaming ? "streaming" : nil)
+            received: LSN(position), replayed: LSN(replayed ?? position),
+            replicationState: streaming ? "streaming" : nil)
         return .running(
             RunningServer(recovery: .standby(progress), timeline: timeline.map { Timeline($0) }, version: 150_018))
     }
