@@ -13,6 +13,10 @@ enum CascadeBypass {
         guard situation.ruleState.configuredUpstream == .member(leader), let own = situation.runningServer?.position,
             let published = upstream.position
         else { return false }
+        // A replica might cascade because it cannot reach the leader, and would then never catch up.
         return own < published
+            && (situation.runningServer?.isStreaming == true
+                || situation.hasElapsed(
+                    lessThan: situation.settings.loopWait, since: situation.ruleState.upstreamChangedAt))
     }
 }

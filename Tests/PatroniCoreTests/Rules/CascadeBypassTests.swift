@@ -25,6 +25,14 @@ import Testing
             world: { $0.upstream = .needsReload }, fires: "following/change-upstream",
             then: .begins(.follow(.member("alpha"), restart: false))),
         Row(
+            "the replica cannot stream from the leader",
+            cascading(at: 99, upstreamAt: 100).server(.standby(at: 99, streaming: false)),
+            memory: {
+                $0.found(.none)
+                $0.configuredUpstream = .member("alpha")
+            }, world: { $0.upstream = .needsReload }, fires: "following/change-upstream",
+            then: .begins(.follow(.member("gamma"), restart: false))),
+        Row(
             "the replica has caught up", cascading(at: 100, upstreamAt: 100), memory: followsLeader,
             world: { $0.upstream = .needsReload }, fires: "following/change-upstream",
             then: .begins(.follow(.member("gamma"), restart: false))),
