@@ -76,7 +76,7 @@ test: install-dependencies test-lab build-tests ## all tests: rules, rooms, real
 	@scripts/install-zookeeper
 	@scripts/install-postgres 17 $${FOLDER:-/var/tmp/postgres-versions}/17 > /dev/null || echo "the major upgrade test will fail"
 	scripts/side-by-side $(CLUSTERS) '--filter PatroniDCSTests|IsolatedRecoveryTests' \
-	    '--skip IntegrationTests --skip PatroniPostgresTests --skip PatroniDCSTests --skip PatroniControlTests' \
+	    '--skip IntegrationTests --skip PatroniPostgresTests --skip PatroniDCSTests --skip PatroniControlTests $(SKIPPED)' \
 	    '--filter PatroniControlTests|PatroniPostgresTests --skip IsolatedRecoveryTests'
 
 test-lab: install-dependencies ## the tests of harness/lab, with real etcd and PostgreSQL
@@ -108,7 +108,7 @@ simulator: ## optimised build of the simulator
 	$(SWIFT) build -c release --static-swift-stdlib --product patroni-simulator --scratch-path .build-sim \
 	    -Xswiftc -enforce-exclusivity=unchecked
 
-simulate: simulator ## whole clusters in virtual time, as many as fit into some minutes (BUDGET=150s), as CI does
+simulate: simulator ## whole clusters in virtual time, as many as fit into some minutes (BUDGET=150s); CI runs it
 	$(SIMULATOR) run --once-failed --jobs 2
 	$(SIMULATOR) mutations --known docs/dev/simulator.md --for 3m --jobs 2
 	$(SIMULATOR) run --for $(BUDGET) --histories 4000 --jobs 2
