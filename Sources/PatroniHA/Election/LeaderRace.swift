@@ -14,7 +14,7 @@ enum LeaderRace {
         when: { $0.isLeaderLockFree && $0.runningServer != nil },
         [
             lockOutcomeRules, [UnfencedLeaderRule.rule], eligibilityRules, RaceUnderFailsafe.rules,
-            RestoredDCSRules.electionRules, [RestoredDCSRules.replacementReportedByPeerRule],
+            RestoredDCSRules.electionRules, [RestoredDCSRules.manualFailoverToReplacedDataRule],
             RequestedFailoverRace.rules,
             [UnrecordedPeerTimelineCheck.rule], RaceComparison.rules,
         ].flatMap(\.self))

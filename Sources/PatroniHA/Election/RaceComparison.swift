@@ -49,6 +49,7 @@ enum RaceComparison {
         ) { situation in
             situation.facts.peers == nil && !situation.otherMembers.isEmpty ? .fetch(.statusOfPeers) : nil
         },
+        RestoredDCSRules.replacementReportedByPeerRule,
         Rule(
             "primary-alive",
             """

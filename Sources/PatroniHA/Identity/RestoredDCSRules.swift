@@ -170,10 +170,6 @@ enum RestoredDCSRules {
         """
     ) { situation in
         guard let own = situation.systemIdentifier, !situation.isStandbyCluster else { return nil }
-        // No later rule queries the other members for a manual failover.
-        if situation.facts.peers == nil, !situation.otherMembers.isEmpty, LeaderRace.isManualFailoverToSelf(situation) {
-            return .fetch(.statusOfPeers)
-        }
         for response in (situation.facts.peers ?? []).compactMap(\.response) {
             guard let replaced = response.replacedData else { continue }
             if replaced.systemIdentifiers.contains(own) {
@@ -184,6 +180,17 @@ enum RestoredDCSRules {
             }
         }
         return nil
+    }
+
+    static let manualFailoverToReplacedDataRule = Rule(
+        "candidate-has-replaced-data",
+        """
+        The candidate of a manual failover queries the other members, and is not promoted if one of them reports that a \
+        restore or a major upgrade has replaced its data.
+        """
+    ) { situation in
+        guard LeaderRace.isManualFailoverToSelf(situation), !situation.otherMembers.isEmpty else { return nil }
+        return situation.facts.peers == nil ? .fetch(.statusOfPeers) : replacementReportedByPeerRule.decide(situation)
     }
 
     private static func waitDecisionIfCommitsMightBeMissing(

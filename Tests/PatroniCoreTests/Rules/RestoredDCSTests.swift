@@ -110,7 +110,7 @@ extension Observation {
             "even if it is the candidate of a manual failover", election.asked(.failover(to: "beta")),
             world: {
                 $0.peers = [.standby("gamma", at: 50).with { $0.replacedData = .init(systemIdentifiers: [.ours]) }]
-            }, fires: "leader-race/replacement-reported-by-peer", then: .settles(.dataPredatesMajorUpgrade)),
+            }, fires: "leader-race/candidate-has-replaced-data", then: .settles(.dataPredatesMajorUpgrade)),
         Row(
             "but is promoted if it has the data of both", election.listing("alpha", "beta"),
             world: {
@@ -149,6 +149,14 @@ extension Observation {
             "a stopped former primary is not restarted after it was replaced", .crashedPrimary.noLease,
             world: { $0.peers = [newer] }, fires: "unverified-lock/not-eligible", doing: [.releaseLeaderLock],
             then: .settles(.releasedUnverifiedLock(.olderTimeline(Timeline(1))))),
+        Row(
+            "nor is data that an upgrade has replaced", holder,
+            world: {
+                $0.peers = [.standby("gamma", at: 50).with { $0.replacedData = .init(systemIdentifiers: [.ours]) }]
+            },
+            fires: "unverified-lock/not-eligible", doing: [.releaseLeaderLock],
+            then: .settles(
+                .releasedUnverifiedLock(.other(Reason.dataPredatesMajorUpgrade.logLine(for: "beta"))))),
         Row("if no member is ahead, it is promoted", holder, fires: "unverified-lock/ask", then: .begins(.promote)),
     ]
 
