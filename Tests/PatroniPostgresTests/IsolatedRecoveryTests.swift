@@ -89,7 +89,7 @@ import Testing
         }
     }
 
-    @Test func `a timeline selects the commits that a failover has lost, and a foreign history is refused`()
+    @Test func `a time or a timeline selects the commits that a failover has lost, and a foreign history is refused`()
         async throws
     {
         try await withServer { server in
@@ -104,14 +104,16 @@ import Testing
             try await live.stop()
             try await live.shell("rm -r data; mv replica data")
             try await live.promote()
-            try await live.insert(4)
+            let later = try await live.insert(4)
 
             let recovery = live.recovery()
-            #expect(try await live.plan(lost).notices.contains { $0.contains("use --timeline 1") })
-            let plan = try await recovery.plan(to: lost, timeline: Timeline(1), primary: live.connection)
-            _ = try await recovery.run(plan) { _ in }
-            #expect(
-                try await recovery.server().query("SELECT n::text FROM t ORDER BY 1", in: "postgres") == ["1", "2"])
+            #expect(try await live.rows(at: lost) == [1, 2])
+            #expect(try await live.rows(at: later) == [1, 4])
+            for (target, timeline, rows) in [(lost, Timeline(2), ["1"]), (later, Timeline(1), ["1", "2", "3"])] {
+                let plan = try await recovery.plan(to: target, timeline: timeline, primary: live.connection)
+                _ = try await recovery.run(plan) { _ in }
+                #expect(try await recovery.server().query("SELECT n::text FROM t ORDER BY 1", in: "postgres") == rows)
+            }
 
             try await live.shell("sed -i -E 's,(/[0-9A-F]*)[0-9A-F]{2},\\1F8,' repo/archive/test/*/00000002.history")
             await expectError("another cluster has archived") { try await live.plan(.latest) }

@@ -93,7 +93,8 @@ struct RecoveryPlanner {
         return locations
     }
 
-    /// Follows the failovers that continue a timeline, unless the operator has specified one that a failover cut short.
+    /// Follows the failovers that continue a timeline. It stays on a timeline with commits that a failover has lost if
+    /// the operator has specified it, or if the next timeline has no commit until `time`.
     private mutating func plan(to time: ScheduledTime, timeline: Timeline?) async throws(BackupError) -> RecoveryPlan {
         let start = if let timeline { timeline } else { try await self.timeline(at: time.time) }
         let tip = try lineage(of: tree.tip(from: start) ?? start)
@@ -103,15 +104,19 @@ struct RecoveryPlanner {
             return try await plan(to: time, along: try lineage(of: fork.timeline))
         }
         var plan = try await plan(to: time, along: tip)
-        if case .lsn(let stop) = plan.stopPoint, let fork = tip.history.rows.first(where: { $0.switchpoint >= stop }),
-            try await hasDiscardedCommit(after: fork, until: time.time)
-        {
-            plan.notices.append(
-                """
-                WARNING: the result lacks commits from before the target that the cluster discarded when it left timeline \
-                \(fork.timeline). To include them, use --timeline \(fork.timeline).
-                """)
+        if let timeline {
+            if timeline != tip.timeline {
+                plan.notices.append("timeline \(tip.timeline) continues timeline \(timeline)")
+            }
+            return plan
         }
+        guard case .lsn(let stop) = plan.stopPoint,
+            let fork = tip.history.rows.first(where: { $0.switchpoint >= stop }),
+            fork.reason == TimelineTree.promotionReason, try await hasDiscardedCommit(after: fork, until: time.time)
+        else { return plan }
+        plan = try await self.plan(to: time, along: try lineage(of: fork.timeline))
+        plan.notices.append(
+            "the result includes commits that a failover has lost. To omit them, use --timeline \(tip.timeline).")
         return plan
     }
 

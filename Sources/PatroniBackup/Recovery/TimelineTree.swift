@@ -10,7 +10,7 @@ struct TimelineTree: Sendable {
     private let histories: [Timeline: TimelineHistory]
 
     /// The reason that PostgreSQL writes to a history file when a standby is promoted.
-    private static let promotionReason = "no recovery target specified"
+    static let promotionReason = "no recovery target specified"
 
     init(histories: [Timeline: TimelineHistory]) {
         self.histories = histories
