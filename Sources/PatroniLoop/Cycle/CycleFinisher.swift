@@ -98,6 +98,7 @@ final class CycleFinisher {
         claims.reconcileInBackground()
         citusCoordinator.reconcileNodes()
         walReceiver.wakeIfStalled()
+        walReceiver.unblockReplayIfNeeded(postgres.status)
         cascade.startIfNeeded()
         walReceiver.diagnoseIfStalled(upstream: observations.desiredUpstream())
         notifications.sendNotifications()

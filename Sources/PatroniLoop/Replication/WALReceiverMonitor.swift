@@ -1,6 +1,7 @@
 // Wakes a stalled WAL receiver, and diagnoses the cause if the receiver remains stalled.
 
 import PatroniClusterModel
+import PatroniConfiguration
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
@@ -9,6 +10,7 @@ final class WALReceiverMonitor {
     private var state = WALReceiverState()
     private var isWakingReceiver = false
     private var isDiagnosing = false
+    private var isUnblockingReplay = false
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
@@ -53,6 +55,23 @@ final class WALReceiverMonitor {
             await replication.reconnectWALReceiverNow()
             await time.sleep(until: now + .milliseconds(300))
             isWakingReceiver = false
+            wakeUp.wake(.walReceiver)
+        }
+    }
+
+    /// PostgreSQL starts a WAL receiver only after it has replayed its local WAL. If the leader needs this replica as a
+    /// synchronous standby, a query that blocks the replay would also block all commits, or leave them unprotected.
+    func unblockReplayIfNeeded(_ status: ServerStatus, isolation: isolated any Actor = #isolation) {
+        guard let standby = status.running?.standby, standby.isReplayBlocked == true, !standby.isStreaming,
+            settings.isSynchronous, !settings.isPaused, config.local.tags.canBeSynchronous, isUpstreamRunning,
+            let sync = cluster.current?.sync, sync.standbys.isEmpty || sync.hasStandby(me), !isUnblockingReplay
+        else { return }
+        isUnblockingReplay = true
+        Task {
+            _ = isolation
+            await replication.terminateSessionsBlockingReplay(by: now + Timeouts.query)
+            await time.sleep(until: now + .milliseconds(300))
+            isUnblockingReplay = false
             wakeUp.wake(.walReceiver)
         }
     }

@@ -12,6 +12,8 @@ package protocol ReplicationControl: Sendable {
     func follow(_ upstream: Upstream, restart: Bool) async throws(JobFailure)
     /// Resumes WAL replay that PostgreSQL has paused because its settings are lower than the primary's (HA-137).
     func resumeReplay(by deadline: Moment) async
+    /// Terminates the sessions with which WAL replay is in conflict, if any.
+    func terminateSessionsBlockingReplay(by deadline: Moment) async
     /// Makes a replica that is waiting to reconnect to its upstream retry immediately.
     func reconnectWALReceiverNow() async
     /// Connects to `upstream` to determine why the replica receives no WAL. Returns nil if streaming is possible or the cause is

@@ -1,5 +1,8 @@
 // The queries that detect and end a conflict between WAL replay and the sessions on a replica.
 
+import Logging
+import PatroniSupport
+
 enum RecoveryConflict {
     /// Selects the startup process if it is waiting for a session. `BufferCleanup` is the event's name in PostgreSQL 19.
     static let blockedReplayQuery = """
@@ -10,7 +13,7 @@ enum RecoveryConflict {
 
     /// Terminates the sessions that can be the cause of a conflict, and returns their PIDs. Only for a lock does
     /// PostgreSQL show which sessions those are. Transactions that have just begun are spared, as are the agent's queries.
-    static let terminationQuery = """
+    private static let terminationQuery = """
         SELECT client.pid, pg_catalog.pg_terminate_backend(client.pid)
         FROM (\(blockedReplayQuery)) AS startup, pg_catalog.pg_stat_get_activity(NULL) AS client
         WHERE client.backend_type = 'client backend' AND client.pid <> pg_catalog.pg_backend_pid()
@@ -21,4 +24,15 @@ enum RecoveryConflict {
           WHEN startup.wait_event = 'RecoveryConflictSnapshot' THEN client.backend_xmin IS NOT NULL
           ELSE client.backend_xmin IS NOT NULL OR client.xact_start IS NOT NULL END
         """
+
+    /// `activity` names what has to wait for the replay.
+    static func terminateSessions(
+        blocking activity: String, on server: ServerInspector, by deadline: Moment, log: Logger
+    ) async {
+        guard await server.loginRefusal == nil, let rows = try? await server.query(terminationQuery, by: deadline),
+            !rows.isEmpty
+        else { return }
+        let pids = rows.compactMap { $0[0] }.joined(separator: ", ")
+        log.warning("terminated the sessions that might block WAL replay, and therefore \(activity): PID \(pids)")
+    }
 }

@@ -96,6 +96,11 @@ struct ReplicationManager {
         } catch { log.warning("could not resume WAL replay: \(error)") }
     }
 
+    func terminateSessionsBlockingReplay(by deadline: Moment) async {
+        await RecoveryConflict.terminateSessions(
+            blocking: "synchronous replication", on: connections.statusInspector, by: deadline, log: log)
+    }
+
     // MARK: the WAL receiver
 
     /// A reload wakes the startup process, which otherwise waits for `wal_retrieve_retry_interval`.

@@ -132,23 +132,14 @@ final class PromotionManager {
             if JobToken.current.isCancelled { return false }
             if time.now > nextSignal {
                 try? postmaster.wakeStartupProcess()
-                await terminateSessionsBlockingReplay()
+                // PostgreSQL replays all WAL first, and would wait for max_standby_streaming_delay, which can be unlimited.
+                await RecoveryConflict.terminateSessions(
+                    blocking: "the promotion", on: connections.statusInspector, by: time.now + .seconds(2), log: log)
                 nextSignal = time.now + .milliseconds(200)
             }
             await time.sleep(until: time.now + .milliseconds(5))
         }
         return false
-    }
-
-    /// PostgreSQL replays all WAL before it is promoted, and would wait for `max_standby_streaming_delay`, which can be
-    /// unlimited.
-    private func terminateSessionsBlockingReplay() async {
-        guard await connections.statusInspector.loginRefusal == nil,
-            let rows = try? await connections.statusInspector.query(
-                RecoveryConflict.terminationQuery, by: time.now + .seconds(2)), !rows.isEmpty
-        else { return }
-        let pids = rows.compactMap { $0[0] }.joined(separator: ", ")
-        log.warning("terminated the sessions that might block WAL replay, and therefore the promotion: PID \(pids)")
     }
 
     /// Returns whether PostgreSQL has become a primary. If it rejects the agent's login, the result comes from

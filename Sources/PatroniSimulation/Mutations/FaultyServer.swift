@@ -157,6 +157,9 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
         try await inner.follow(upstream, restart: restart)
     }
     func resumeReplay(by deadline: Moment) async { await inner.resumeReplay(by: deadline) }
+    func terminateSessionsBlockingReplay(by deadline: Moment) async {
+        await inner.terminateSessionsBlockingReplay(by: deadline)
+    }
     func reconnectWALReceiverNow() async { await inner.reconnectWALReceiverNow() }
     func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamingFailure? {
         await inner.streamObstacle(from: upstream, by: deadline)
