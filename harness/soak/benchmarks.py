@@ -85,6 +85,20 @@ def failover(run: Run, options: argparse.Namespace, generator: random.Random) ->
     }
 
 
+def standby_failure(run: Run, options: argparse.Namespace, generator: random.Random) -> Row:
+    """Apply one action to a synchronous standby repeatedly."""
+    downtimes = []
+    for _ in range(options.trials):
+        _wait_for_successors(run)
+        standbys = [node.request('sync')[0] == 200 or node.request('quorum')[0] == 200 for node in run.cluster.replicas]
+        if True not in standbys:
+            raise Failed('the cluster has no synchronous standby')
+        delay = generator.uniform(1, 1 + options.loop_wait)
+        period = _play(run, Step(options.action, options.seconds, delay=delay, target=REPLICA, replica=standbys.index(True)))
+        downtimes.append(_downtime(run, period.spans[0].start, period.end))
+    return {'Trials': options.trials, 'Write downtime': _spread(downtimes), **_safety(run)}
+
+
 def false_alarms(run: Run, options: argparse.Namespace, generator: random.Random) -> Row:
     """Restart replicas on a bad network. No member may be promoted."""
     history, network = run.history, run.cluster.network
@@ -159,6 +173,7 @@ def _crash(run: Run, leader: str) -> list[str]:
 
 BENCHMARKS: dict[str, Callable[[Run, argparse.Namespace, random.Random], Row]] = {
     'failover': failover,
+    'standby-failure': standby_failure,
     'false-alarms': false_alarms,
     'forecasts': forecasts,
 }
@@ -186,5 +201,5 @@ def measure(options: argparse.Namespace, programs: Programs, directory: Path) ->
         finally:
             record(run, outcome, directory)
             outcome.save(directory)
-    action = {'Action': options.action} if options.benchmark == 'failover' else {}
+    action = {'Action': options.action} if options.benchmark in ('failover', 'standby-failure') else {}
     (directory / 'row.json').write_text(json.dumps({'DCS': options.dcs, 'Mode': options.mode, **action, **row}))
