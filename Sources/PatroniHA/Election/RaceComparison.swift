@@ -269,7 +269,7 @@ enum RaceComparison {
     ///
     /// This happens in a standby cluster, including one that was promoted while it had no leader. It also happens when
     /// a primary keeps writing after its agent has died.
-    private static func isSlightlyBehindWhileStreaming(_ situation: Situation, comparedTo peer: PeerStatus) -> Bool {
+    static func isSlightlyBehindWhileStreaming(_ situation: Situation, comparedTo peer: PeerStatus) -> Bool {
         let isUpstreamStillSending =
             isReplicatingFromRemote(situation)
             || peer.response?.isReceivingWAL == true && !usesSynchronousReplication(situation)

@@ -105,7 +105,11 @@ enum UnrecordedPeerTimelineCheck {
             guard let response = peer.response, response.systemIdentifier == situation.systemIdentifier,
                 let timeline = response.timeline, timeline > cluster.newestTimeline
             else { return false }
-            return !response.isInRecovery || response.position ?? .zero > situation.ownLSN
+            // The members of a promoted standby cluster can all be streaming a newer timeline from the remote primary.
+            let isFollowingSameTimeline =
+                timeline == situation.timeline
+                && RaceComparison.isSlightlyBehindWhileStreaming(situation, comparedTo: peer)
+            return !response.isInRecovery || response.position ?? .zero > situation.ownLSN && !isFollowingSameTimeline
         }
         return better.map { .endCycle($0.reasonToLetPeerWinElection, again: .seconds(1)) }
     }

@@ -182,6 +182,8 @@ enum RegressionSeeds {
         SimulationID(seed: 3181, mode: .operations),
         // The new system identifier reached a restored DCS that lacked the upgrade's plan, so the replicas exited.
         SimulationID(seed: 19507, mode: .operations),
+        // After a standby cluster was promoted in maintenance mode, each streaming member waited for another one.
+        SimulationID(seed: 30_001_605, mode: .synchronous),
     ]
 
     /// Seeds that still violate an invariant because their bug is not fixed. The simulator prints these violations but
