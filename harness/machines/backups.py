@@ -104,6 +104,9 @@ def backup_setup(site: Site) -> None:
     pg1 = nodes[0]
     healthy(nodes)
     with ContinuousWriter(nodes) as writer:
+        # The owner ID stays after a refusal, because a stanza that the leader has created records it.
+        settings = 'patronictl show-config | grep -v ^backup_owner:'
+        before = pg1.run(settings)
         refuses(pg1, 'patronictl backup', 'backups are not set up')
         refuses(pg1, 'patronictl backup setup --force --repo /opt/repository', 'does not exist and cannot be created')
         refuses(pg1, 'patronictl backup setup --force --repo /var/lib/postgresql/local', 'the repository is not shared')
@@ -113,7 +116,7 @@ def backup_setup(site: Site) -> None:
         pg1.run('patronictl edit-config --force -p archive_command=null')
         for node in nodes:
             until(lambda node=node: node.run('! grep archive_command /var/lib/postgresql/shop/postgresql.conf'))
-        expect('backup' not in pg1.run('patronictl show-config'), 'a refused setup has changed the configuration')
+        expect(pg1.run(settings) == before, f'a refused setup has changed the configuration: {pg1.run(settings)}')
 
         for words in ('Created stanza', 'Backup plan', '[1/', '[2/', 'is the new primary', 'Taking a full backup'):
             kill_after(pg1, SETUP, words)
