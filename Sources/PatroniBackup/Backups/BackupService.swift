@@ -186,8 +186,11 @@ package actor BackupService {
         }
         if !hasOwner { try await ownership.claim() }
         let database = try stanza.currentDatabase(in: info)
-        // An unreadable record does not prevent a backup. An old one still causes the alert.
-        let restoreTest = (try? await stanza.restoreTestRecord(in: database)) ?? observed.restoreTest
+        let restoreTest: RestoreTestRecord?
+        do throws(BackupError) { restoreTest = try await stanza.restoreTestRecord(in: database) } catch {
+            // An unreadable record prevents neither a backup nor the alert for an overdue test.
+            restoreTest = observed.restoreTest ?? RestoreTestRecord()
+        }
         var schedule = BackupSchedule(
             settings: stanza.settings, backups: info.backups(of: database), lineage: primary.lineage,
             restoredTimeline: cluster?.restore?.switches.last?.timeline)
