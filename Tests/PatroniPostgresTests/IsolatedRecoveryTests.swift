@@ -178,7 +178,7 @@ import Testing
             try await copy.keep(record, database: "postgres")
             #expect(try await !copy.removeIfIncomplete())
 
-            try await copy.recovery.workspace.write("{", to: copy.recovery.workspace.path.appending("copy"))
+            try AtomicFile.write(copy.recovery.workspace.path.appending("copy"), "{")
             await expectError("--delete-copy") { try await copy.removeIfIncomplete() }
             #expect(try await copy.start(record, user: "postgres").contains("psql"))
             try await copy.recovery.workspace.terminateProcesses()

@@ -233,15 +233,8 @@ package struct Recovery: Sendable {
 
     /// Lets a replay that has failed at CREATE TABLESPACE continue, or throws if that is not safe.
     private func allowTablespaceCreation(in plan: RecoveryPlan) async throws(BackupError) {
-        if let liveDataDirectory {
-            // The replay has created an empty directory, which would prevent another tablespace in that location.
-            for location in (try? await tablespacesCreated(by: plan)) ?? [] where !location.isEmpty {
-                try? await workspace.shell(
-                    #"""
-                    for link in "$1"/pg_tblspc/*; do if [ "$link" -ef "$2" ]; then exit 0; fi; done
-                    find "$2/" -mindepth 1 -maxdepth 1 -name 'PG_*' -type d -empty -newer "$3" -delete
-                    """#, [liveDataDirectory.string, location.string, workspace.dataMarker.path.string])
-            }
+        guard liveDataDirectory == nil else {
+            await tablespaces.removeEmptyDirectories(createdIn: (try? await tablespacesCreated(by: plan)) ?? [])
             throw .tablespaceCreated(in: plan)
         }
         // The replay can write to the new locations if nothing else uses them.

@@ -93,4 +93,17 @@ struct RecoveryTablespaces: Sendable {
     private func linked(from dataDirectory: FilePath) async -> [ExternalDirectory] {
         await offPool { (try? ExternalDirectory.all(of: dataDirectory)) ?? [] }.filter { $0.kind == .tablespace }
     }
+
+    /// A replay that fails at CREATE TABLESPACE leaves an empty directory, which would prevent another tablespace in that
+    /// location. The locations of live tablespaces are not changed.
+    func removeEmptyDirectories(createdIn locations: [FilePath]) async {
+        guard let liveDataDirectory else { return }
+        for location in locations where !location.isEmpty {
+            try? await workspace.shell(
+                #"""
+                for link in "$1"/pg_tblspc/*; do if [ "$link" -ef "$2" ]; then exit 0; fi; done
+                find "$2/" -mindepth 1 -maxdepth 1 -name 'PG_*' -type d -empty -newer "$3" -delete
+                """#, [liveDataDirectory.string, location.string, workspace.dataMarker.path.string])
+        }
+    }
 }

@@ -67,9 +67,10 @@ struct RestoredCopy: Sendable {
         try await workspace.shell(
             #"cd "$1"; rm -f patroni.* pg_wal/archive_status/*.ready; : > postgresql.auto.conf; ln -sf -- "$2" postgresql.conf"#,
             [recovery.directory.string, workspace.serverConfigurationFile.string])
-        try await workspace.shell(
-            #"cat > "$1.new"; sync -- "$1.new"; mv -- "$1.new" "$1"; sync -- "$2""#,
-            [recordFile.string, workspace.path.string], input: ((try? JSON(encoding: record)) ?? .null).text())
+        let text = ((try? JSON(encoding: record)) ?? .null).text()
+        do throws(FileError) {
+            try await offPool { () throws(FileError) in try AtomicFile.write(recordFile, text) }
+        } catch { throw BackupError("\(error)") }
     }
 
     /// Starts the server unless it is running, and returns the options with which a client on this host connects.
