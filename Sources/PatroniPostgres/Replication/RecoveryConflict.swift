@@ -12,7 +12,7 @@ enum RecoveryConflict {
         """
 
     /// Terminates the sessions that can be the cause of a conflict, and returns their PIDs. Only for a lock does
-    /// PostgreSQL show which sessions those are. Transactions that have just begun are spared, as are the agent's queries.
+    /// PostgreSQL show which sessions those are. Transactions younger than 100 ms are spared, which covers the agent's status queries.
     private static let terminationQuery = """
         SELECT client.pid, pg_catalog.pg_terminate_backend(client.pid)
         FROM (\(blockedReplayQuery)) AS startup, pg_catalog.pg_stat_get_activity(NULL) AS client
