@@ -2,8 +2,10 @@
 // Facts: DCS-076, DCS-080, DCS-084, DCS-105.
 
 import Glibc
+import Logging
 import PatroniClusterModel
 import PatroniConfiguration
+import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
 import SystemPackage
@@ -41,6 +43,29 @@ import Testing
         }
         await a.close()
         await b.close()
+    }
+
+    @Test func `a write that was forwarded to a failed leader is repeated on the same server`() async throws {
+        let servers = try await EtcdServers(count: 3)
+        let http = try HTTPTransport()
+        var leaders: [Bool] = []
+        for server in servers.servers {
+            let request = HTTPRequest(.post, server.url + "/v3/maintenance/status", body: Array("{}".utf8))
+            let status = try JSON.parse(try await http.send(request, by: SystemClock().now + .seconds(30)).body)
+            leaders.append(status["leader"] == status["header"]?["member_id"])
+        }
+        let (leader, follower) = (
+            try #require(leaders.firstIndex(of: true)), try #require(leaders.firstIndex(of: false))
+        )
+        let gateway = try EtcdGateway(
+            settings: servers.settings, seed: follower, time: SystemClock(), logger: Logger(label: "test"))
+        let put: JSONObject = ["key": "YQ==", "value": "Yg=="]
+        _ = try await gateway.call("kv/put", put, by: SystemClock().now + .seconds(60))
+
+        servers.end(leader, SIGSTOP)
+        _ = try await gateway.call("kv/put", put, by: SystemClock().now + .seconds(60))
+        #expect(await gateway.serverSwitchCount == 0)
+        await gateway.close()
     }
 
     @Test func aClusterThatStartedWithoutOneOfItsServersIsUsable() async throws {

@@ -71,10 +71,10 @@ actor EtcdGateway: EtcdClient {
     func call(
         _ path: String, _ body: JSONObject, isUrgent: Bool = true, by deadline: Moment
     ) async throws(DCSError) -> RetriedResponse<EtcdResponse> {
-        var mayRenewToken = true
+        var (mayRenewToken, wasResent) = (true, false)
         if path == "lease/grant" { isMembershipVerified = false }
-        let response = try await withRetries(isUrgent: isUrgent, by: deadline) { host, end throws(RequestFailure) in
-            switch try await sendOnce(to: host, path: path, body: body, by: end) {
+        var response = try await withRetries(isUrgent: isUrgent, by: deadline) { host, end throws(RequestFailure) in
+            switch try await sendAgainAfterElection(to: host, path: path, body: body, by: end, &wasResent) {
             case .success(let json): return EtcdResponse(json: json)
             case .failure(let refusal) where refusal.isLeaseLost: return EtcdResponse(json: .null, isLeaseLost: true)
             case .failure(let refusal):
@@ -85,6 +85,7 @@ actor EtcdGateway: EtcdClient {
                 throw .notApplied(makeDCSError(from: refusal, host: host))
             }
         }
+        if wasResent { response.wasRepeated = true }
         refreshMembersIfDue()
         returnToLocalServerIfDue()
         return response
@@ -136,6 +137,41 @@ actor EtcdGateway: EtcdClient {
     }
 
     // MARK: Single attempts
+
+    /// Sends a request, and repeats it if etcd elects a leader in the meantime. A server does not repeat a request that
+    /// it has forwarded to a failed leader, so the request would time out long after the election.
+    private func sendAgainAfterElection(
+        to host: String, path: String, body: JSONObject, by deadline: Moment, _ wasResent: inout Bool
+    ) async throws(RequestFailure) -> Result<JSON, EtcdAPIError> {
+        if hosts.urls.count > 1, let term = headerWithHighestTerm?.raftTerm {
+            let outcome = PendingValue<Result<Result<JSON, EtcdAPIError>, RequestFailure>?>()
+            let request = Task {
+                outcome.resolve(
+                    await Result.of { () async throws(RequestFailure) in
+                        try await sendOnce(to: host, path: path, body: body, by: deadline)
+                    })
+            }
+            Task {
+                var pause = Duration.milliseconds(500)
+                while time.now + pause < deadline, await outcome.value(by: time.now + pause, time: time) == nil {
+                    let members = try? await sendOnce(to: host, path: "cluster/member/list", body: [:], by: deadline)
+                    if let header = EtcdHeader(try? members?.get()["header"]), header.raftTerm > term {
+                        outcome.resolve(nil)
+                    }
+                    pause = .milliseconds(150)
+                }
+            }
+            let first = await withTaskCancellationHandler {
+                await outcome.value(by: .distantFuture, time: time)
+            } onCancel: {
+                request.cancel()
+            }
+            if let result = first ?? nil { return try result.get() }
+            request.cancel()
+            wasResent = true
+        }
+        return try await sendOnce(to: host, path: path, body: body, by: deadline)
+    }
 
     /// Sends a request once and returns etcd's result or error.
     private func sendOnce(
