@@ -82,10 +82,10 @@ import Testing
         #expect(console.printed == ["Continue? [y/N] "])
     }
 
-    @Test(arguments: [true, false])
-    func `a resumed init prints its mode and refuses the other one`(isSynchronous: Bool) async throws {
+    @Test(arguments: [(JSON.string("quorum"), true), (.bool(true), true), (.bool(false), false)])
+    func `a resumed init prints its mode and refuses the other one`(setting: JSON, isSynchronous: Bool) async throws {
         var plan = SetupPlan()
-        plan.settings.set(.bool(isSynchronous), at: ["bootstrap", "dcs", "synchronous_mode"])
+        plan.settings.set(setting, at: ["bootstrap", "dcs", "synchronous_mode"])
         let node = NodeRecord(
             scope: "shop", name: "pg1", address: "10.0.0.1", role: .initialDatabaseNode, runsEtcd: true,
             stage: .settingUp(plan))
@@ -99,7 +99,7 @@ import Testing
             try InitCommand.parse(["shop", "--\(other)"]).resumeWithSameReplicationMode(node, on: Console([]).host())
         }
         #expect(refusal.hasPrefix("cannot use --\(other):"))
-        #expect(refusal.contains(isSynchronous ? "synchronous_mode=off" : "synchronous_mode=on"))
+        #expect(refusal.contains(isSynchronous ? "synchronous_mode=off" : "synchronous_mode=quorum"))
     }
 
     @Test func `the two modes cannot be combined`() {

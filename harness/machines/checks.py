@@ -6,7 +6,7 @@ from .site import Failure, say, until
 
 CONTROL = 'patronictl -c /etc/patroni'
 ETCDCTL = ('etcdctl --cacert /etc/patroni/tls/ca.crt --cert /etc/patroni/tls/member.pem --key /etc/patroni/tls/member.pem'
-           ' --endpoints https://$(hostname -I | tr -d " "):2379')
+           ' --endpoints https://$(hostname -I | cut -d " " -f 1):2379')
 
 
 def expect(condition, what):

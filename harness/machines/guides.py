@@ -31,7 +31,7 @@ def tutorial(site):
         # Site has installed the packages with the same command.
         page.skip(1)
         page.run(3, token=token_of(page.run(2)))
-        page.wait_for(4, r'pg1 .* Leader .*pg2 .* Sync Standby .*pg3 .* streaming')
+        page.wait_for(4, r'pg1 .* Leader .*pg2 .* Quorum Standby .*pg3 .* Quorum Standby')
         page.section('Create a user and a database')
         expect(pg1.address in page.run(1, 2, 3), 'pg1 has not written the first row')
         page.section('Switch over')
@@ -106,6 +106,7 @@ def runbooks(site):
     join = invitation(machines[0].run('patroni init shop --yes --synchronous'))
     for machine in machines[1:]:
         machine.run(join)
+    machines[0].run('patronictl edit-config --force -s synchronous_mode=on')
     # `patronictl lost` exits with 3 if any earlier failover has left no record, so its runbook comes first.
     for follow in (follow_lost_transactions, follow_full_disk, follow_etcd_restore, follow_no_leader, follow_etcd_quorum):
         arrange_roles(machines)
@@ -120,11 +121,11 @@ def arrange_roles(machines):
 
     def check():
         members = pg1.run('patronictl list')
-        if re.search('pg1 .* Sync Standby', members):
+        if re.search('pg1 .* (Sync|Quorum) Standby', members):
             pg1.attempt('patronictl switchover --force --candidate pg1')
         elif re.search('pg3 .* Leader', members):
             pg1.attempt('patronictl switchover --force --candidate pg2')
-        expect(re.search('pg1 .* Leader.*\n(.*\n)?.*pg2 .* Sync Standby', members), f'the roles are {members}')
+        expect(re.search('pg1 .* Leader.*\n(.*\n)?.*pg2 .* (Sync|Quorum) Standby', members), f'the roles are {members}')
     until(check, 180)
     pg3.run('rm /etc/patroni/tags.yml; systemctl reload patroni')
     healthy(machines)

@@ -142,7 +142,7 @@ def restore(site):
 
     say("all nodes lose etcd's data and reboot; pg1, the snapshot's leader, lacks the last commit")
     pg1.die()
-    until(lambda: leader.run(f'{CONTROL} list | grep "Sync Standby" | grep -v pg1'), 90)
+    until(lambda: leader.run(f'{CONTROL} list | grep "Quorum Standby" | grep -v pg1'), 90)
     healthy(machines[1:])
     rows = sql(leader, 'SELECT count(*) FROM rows')
     for machine in machines:

@@ -118,7 +118,7 @@ def across_failover(nodes: Nodes, writer: ContinuousWriter) -> None:
     target.verify_undone()
     refuses(third, f'{RESTORE} --undo', 'already been undone')
     since = time.monotonic()
-    shows(third, 'patronictl list', 'Sync Standby')
+    shows(third, 'patronictl list', 'Quorum Standby')
     third.die()
     writer.verify(since)
     third.boot()
@@ -225,7 +225,7 @@ def pitr_rewind(site: Site) -> None:
     leader.run('patronictl backup --type full')
     leader.run(f'{RESTORE} --to latest')
     replicas = [node for node in nodes if node is not healthy(nodes)]
-    shows(leader, 'patronictl list', 'Sync Standby')
+    shows(leader, 'patronictl list', 'Quorum Standby')
     checksums = 'sync; find /srv/space/*-timeline-* -type f | sort | xargs md5sum'
     kept = leader.run(checksums)
     with replicas[0].firewall('tcp sport 5432 drop'), replicas[1].firewall('tcp sport 5432 drop'):

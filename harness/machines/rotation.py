@@ -144,7 +144,7 @@ def rotate_killed(site: Site) -> None:
         for kind, steps in STEPS.items():
             for words in steps:
                 leader, command = healthy(nodes, nodes), f'patroni rotate {kind} --yes'
-                shows(leader, f'{CONTROL} list', 'Sync Standby')
+                shows(leader, f'{CONTROL} list', 'Quorum Standby')
                 process = start_until(leader, command, words)
                 time.sleep(0.2)
                 leader.die()
@@ -219,7 +219,7 @@ def rotate_down(site: Site) -> None:
         pg3.run('patroni rotate ca --yes', loud=True)
         witness.run('! test -e /var/lib/patroni/ca.key')
         for down, kinds in ((pg1, ['passwords']), (pg3, ['ca', 'passwords']), (witness, ['ca'])):
-            shows(pg2, f'{CONTROL} list', 'Sync Standby')
+            shows(pg2, f'{CONTROL} list', 'Quorum Standby')
             if down is pg1:
                 with pg2.firewall('tcp sport 5432 drop'), pg3.firewall('tcp sport 5432 drop'):
                     sql(pg1, 'SET synchronous_commit TO local; CREATE TABLE diverged ()')
@@ -269,7 +269,7 @@ def rotate_external(site: Site) -> None:
         for kind in ('ca', 'passwords'):
             pg2.run(f'patroni rotate {kind} --yes', loud=True)
         writer.verify()
-        shows(pg1, f'{CONTROL} list', 'Sync Standby')
+        shows(pg1, f'{CONTROL} list', 'Quorum Standby')
         with pg2.firewall('tcp sport 5432 drop'):
             sql(pg1, 'SET synchronous_commit TO local; CREATE TABLE diverged ()')
             pg1.die()

@@ -121,8 +121,9 @@ def add_ipv6(node: Machine) -> None:
 def ready(nodes: Sequence[Machine]) -> Machine:
     """Return the primary as soon as a sealed failover is possible."""
     leader: Machine = healthy(nodes)
-    until(lambda: expect('sync' in sql(leader, 'SELECT sync_state FROM pg_stat_replication').split(), 'no synchronous standby'))
-    shows(leader, f'{CONTROL} list', 'Sync Standby')
+    states = 'SELECT DISTINCT sync_state FROM pg_stat_replication'
+    until(lambda: expect(sql(leader, states) in ('quorum', 'sync'), 'a replica is not in the quorum'))
+    shows(leader, f'{CONTROL} list', 'Quorum Standby')
     return leader
 
 
@@ -246,7 +247,7 @@ def check_switchover_without_service(nodes: Sequence[Machine], host: Application
 def check_failover_without_agent(nodes: Sequence[Machine]) -> None:
     """In maintenance mode, a primary without an agent yields the addresses to its successor."""
     old = ready(nodes)
-    standby = sql(old, "SELECT application_name FROM pg_stat_replication WHERE sync_state = 'sync'")
+    standby = sql(old, "SELECT application_name FROM pg_stat_replication WHERE sync_state <> 'async' LIMIT 1")
     new = next(node for node in nodes if node.name == standby)
     old.run(f'{CONTROL} pause --wait; systemctl stop patroni')
     time.sleep(TTL + 2)

@@ -215,7 +215,8 @@ struct InitCommand: NodeCommand {
     /// the mode. Otherwise prints the mode with which an unfinished setup resumes.
     func resumeWithSameReplicationMode(_ node: NodeRecord, on host: Host) throws(NodeError) {
         let settings = node.unfinishedSetupPlan?.settings ?? (try? LocalMember(host))?.settings
-        guard let isSynchronous = settings?["bootstrap"]?["dcs"]?["synchronous_mode"]?.bool else { return }
+        guard let setting = settings?["bootstrap"]?["dcs"]?["synchronous_mode"] else { return }
+        let isSynchronous = InitialReplicationMode(setting: setting) == .synchronous
         let first: InitialReplicationMode = isSynchronous ? .synchronous : .asynchronous
         let other: InitialReplicationMode = isSynchronous ? .asynchronous : .synchronous
         if isSynchronous ? asynchronous : synchronous {
@@ -223,7 +224,7 @@ struct InitCommand: NodeCommand {
                 """
                 cannot use --\(other.rawValue): the first run of "patroni init" used \(first.rawValue) replication
                 HINT: Run the command again without --\(other.rawValue). When it has finished, change the mode with \
-                "patronictl edit-config -s synchronous_mode=\(isSynchronous ? "off" : "on")".
+                "patronictl edit-config -s synchronous_mode=\(isSynchronous ? "off" : "quorum")".
                 """)
         }
         if node.unfinishedSetupPlan != nil {
@@ -286,7 +287,7 @@ struct InitCommand: NodeCommand {
         let sourceLines = try await dataSource.apply(to: &plan, binDirectory: options.binDir, on: host)
         if let dcs { try await requireUnusedClusterName(inDCS: dcs, from: host) }
         let mode = try await replicationMode(on: host)
-        plan.settings.set(.bool(mode == .synchronous), at: ["bootstrap", "dcs", "synchronous_mode"])
+        plan.settings.set(mode.setting, at: ["bootstrap", "dcs", "synchronous_mode"])
         var changes = sourceLines + ["use \(mode.rawValue) replication"]
         changes += try adoption?.settings.verifyPreserved(in: plan.settings) ?? []
         changes += try await NodeBackupSetup(host: host).plan(repository: backup.repository, scope: cluster, &plan)

@@ -62,7 +62,8 @@ struct AdoptedSettings: Sendable {
             if new[name] == value, !value.unicodeScalars.contains("\u{FFFD}") { continue }
             if name.lowercased() == "synchronous_standby_names" {
                 changes += try describeSynchronousStandbyNamesChange(
-                    value, isSynchronousMode: dynamic?["synchronous_mode"] == true)
+                    value,
+                    isSynchronousMode: InitialReplicationMode(setting: dynamic?["synchronous_mode"]) == .synchronous)
             } else if AgentControlledParameter.isControlled(name) {
                 // Do not report that `wal_keep_size` is raised from zero, because zero is PostgreSQL's default and not
                 // the operator's choice.

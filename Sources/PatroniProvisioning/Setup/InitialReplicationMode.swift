@@ -1,7 +1,15 @@
 // The replication mode of a new cluster, and the prompt with which `patroni init` lets the operator choose it.
 
+import PatroniSupport
+
 enum InitialReplicationMode: String, Sendable {
     case synchronous, asynchronous
+
+    /// Earlier releases have stored `true` for synchronous replication.
+    init(setting: JSON?) { self = setting == true || setting == "quorum" ? .synchronous : .asynchronous }
+
+    /// The value of `synchronous_mode`. In quorum mode, the failure of one standby does not delay commits.
+    var setting: JSON { self == .synchronous ? "quorum" : false }
 
     /// Explains the modes and prompts until the answer is valid. There is no default, because the choice determines
     /// whether a failover can lose data. Throws at the end of input.
