@@ -230,9 +230,15 @@ package struct PostgresSettings: Sendable, Equatable {
     package var usesUnixSocketForReplication = false
     /// How long the agent waits for PostgreSQL to start.
     package var startTimeout: Duration = .seconds(60)
+    /// How long the candidates of a switchover can load the primary's cached blocks. Zero disables that.
+    package var prewarmTimeout = Duration.zero
     package var callbacks: [String: String] = [:]
     /// Ways to create a replica, tried in this order.
     package var replicaCreationMethods: [String] = ["basebackup"]
+    /// Whether the operator has set the methods, in which case a replica is never created from the backup repository.
+    package var hasExplicitReplicaCreationMethods = false
+    /// Nil if backups are not set up.
+    package var backup: MemberBackupSettings?
     /// The subsections of `postgresql` that define replica creation methods, by name. Each holds a method's `command`
     /// and options. The `basebackup` subsection holds the options for pg_basebackup.
     package var replicaMethodSections: [String: JSON] = [:]

@@ -29,8 +29,8 @@ package final class MajorUpgrader {
     /// the rehearsal first, and the leader does not repeat it within this time.
     private static let rehearsalValidity: Duration = .seconds(120)
 
-    /// The duration of pg_upgrade grows with the size of the schema.
-    private static let stepTimeout: Duration = .seconds(6 * 3600)
+    /// The preparation copies only the schema. pg_upgrade itself has no timeout, and `upgrade --abort` interrupts it.
+    private static let preparationTimeout: Duration = .seconds(6 * 3600)
 
     private let instance: LocalInstance
     private let tracker: PostmasterTracker
@@ -133,7 +133,7 @@ package final class MajorUpgrader {
         _ plan: MajorUpgrade, timeline: Timeline, _: MemberBackupSettings,
         progress: @escaping @Sendable (String) -> Void
     ) async throws(JobFailure) -> (timeline: Timeline, summary: String?) {
-        let (request, deadline) = (plan.request, time.now + Self.stepTimeout)
+        let (request, deadline) = (plan.request, time.now + Self.preparationTimeout)
         try await acquireRehearsalDirectories(by: deadline)
         let last = attempt.lastRehearsal.take()
         attempt.preparedPgUpgrade = nil
@@ -170,7 +170,7 @@ package final class MajorUpgrader {
         // for the member's server.
         return try await tracker.withDiscoverySuspended { () async throws(JobFailure) -> MajorUpgrade in
             let result: PgUpgradeResult
-            do throws(JobFailure) { result = try await conversion.run(by: time.now + Self.stepTimeout).result } catch {
+            do throws(JobFailure) { result = try await conversion.run(by: .distantFuture).result } catch {
                 // Roll back, because an interrupted pg_upgrade leaves its server running.
                 try? await conversion.layout.rollBack(time: time)
                 throw error
@@ -279,7 +279,7 @@ package final class MajorUpgrader {
         var plan = plan
         await deleteOldClusterData(.tablespacesOnly)
         let login = connections.maintenanceConnectionString
-        do throws(JobFailure) { try await instance.binaries.analyze(login, by: time.now + Self.stepTimeout) } catch {
+        do throws(JobFailure) { try await instance.binaries.analyze(login, by: .distantFuture) } catch {
             let advice = Finding(
                 .notice, "could not collect optimizer statistics: \(error)",
                 hint: "Run \"vacuumdb --all --analyze-in-stages\".")

@@ -19,6 +19,14 @@ package enum DurableFile {
         if target.parent != path.parent { try syncDirectory(path.parent) }
     }
 
+    /// Syncs a file that another program has written.
+    package static func sync(_ path: FilePath) throws(FileError) {
+        let fd = open(path.string, O_RDONLY | O_CLOEXEC)
+        guard fd >= 0 else { throw FileError("open", path, .last) }
+        defer { close(fd) }
+        if fsync(fd) != 0 { throw FileError("fsync", path, .last) }
+    }
+
     /// Syncs the entries of a directory to disk.
     package static func syncDirectory(_ path: FilePath) throws(FileError) {
         let fd = open(path.string, O_RDONLY | O_DIRECTORY | O_CLOEXEC)

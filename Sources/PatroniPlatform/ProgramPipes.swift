@@ -12,10 +12,14 @@ final class ProgramPipes: Sendable {
     private let copiesOutputToAgentStreams: Bool
     private let cancellationEvent: PollWakeUpEvent
     private let onOutput: (@Sendable (String) -> Void)?
+    private let consumesErrorLine: (@Sendable (String) -> Bool)?
 
     /// Returns nil and sets errno if no file descriptors are available.
-    init?(input: String?, stdoutPipe: ProgramOutput, onOutput: (@Sendable (String) -> Void)?) {
-        self.onOutput = onOutput
+    init?(
+        input: String?, stdoutPipe: ProgramOutput, onOutput: (@Sendable (String) -> Void)?,
+        consumesErrorLine: (@Sendable (String) -> Bool)?
+    ) {
+        (self.onOutput, self.consumesErrorLine) = (onOutput, consumesErrorLine)
         guard let stop = PollWakeUpEvent() else { return nil }
         self.cancellationEvent = stop
         if let input {
@@ -65,7 +69,7 @@ final class ProgramPipes: Sendable {
     private func communicateBlocking(input inputEnd: Pipe.End?, until stop: Int32) -> (output: String, errors: String) {
         var kept: [[UInt8]] = [[], []]
         var rest = input?.text[...] ?? []
-        var unfinishedLine: [UInt8] = []
+        var (unfinishedLine, unfinishedError): ([UInt8], [UInt8]) = ([], [])
         var open = [stdoutPipe?.readEnd, stderrPipe?.readEnd, inputEnd]
         var buffer = [UInt8](repeating: 0, count: 32 * 1024)
         while open.contains(where: { $0 != nil }) {
@@ -82,7 +86,8 @@ final class ProgramPipes: Sendable {
             for index in 0..<3 where waits[index].revents != 0 {
                 if index == 2 {
                     if !write(&rest, to: waits[2].fd) { open[2] = nil }
-                } else if let bytes = read(from: waits[index].fd, &buffer) {
+                } else if var bytes = read(from: waits[index].fd, &buffer) {
+                    if index == 1 { bytes = removingConsumedLines(from: bytes, continuing: &unfinishedError) }
                     kept[index] += bytes.prefix(maximumCapturedBytes - kept[index].count)
                     if index == 0 { reportLines(in: bytes, continuing: &unfinishedLine) }
                     if copiesOutputToAgentStreams {
@@ -93,7 +98,21 @@ final class ProgramPipes: Sendable {
                 }
             }
         }
-        return (String(decoding: kept[0], as: UTF8.self), String(decoding: kept[1], as: UTF8.self))
+        return (String(decoding: kept[0], as: UTF8.self), String(decoding: kept[1] + unfinishedError, as: UTF8.self))
+    }
+
+    private func removingConsumedLines(from bytes: ArraySlice<UInt8>, continuing line: inout [UInt8])
+        -> ArraySlice<UInt8>
+    {
+        guard let consumesErrorLine else { return bytes }
+        var remaining: [UInt8] = []
+        for byte in bytes {
+            line.append(byte)
+            guard byte == UInt8(ascii: "\n") || line.count >= maximumCapturedBytes else { continue }
+            if !consumesErrorLine(String(decoding: line.dropLast(), as: UTF8.self)) { remaining += line }
+            line.removeAll(keepingCapacity: true)
+        }
+        return remaining[...]
     }
 
     private func reportLines(in bytes: ArraySlice<UInt8>, continuing line: inout [UInt8]) {

@@ -2,6 +2,7 @@
 
 import Glibc
 import PatroniSupport
+import Synchronization
 import SystemPackage
 
 package struct ProgramRun: Sendable {
@@ -16,6 +17,10 @@ package struct ProgramRun: Sendable {
     let environment: [String: String]
     let input: String?
     let output: ProgramOutput
+    /// Receives each line of captured standard error. A line for which it returns true is neither kept nor forwarded.
+    package var consumesErrorLine: (@Sendable (String) -> Bool)?
+    /// The run times out if captured standard output has no new line for this long.
+    package var stallTimeout: Duration?
 
     private var executable: String { commandLine.first ?? "" }
 
@@ -38,13 +43,20 @@ package struct ProgramRun: Sendable {
         // Do not start the process if the task is already cancelled. The process would be terminated immediately, and
         // an interrupted pg_rewind would corrupt the data directory.
         if Task.isCancelled { throw .cancelled(executable: executable) }
-        guard let pipes = ProgramPipes(input: input, stdoutPipe: output, onOutput: onOutput) else {
-            throw .notStarted(executable: executable, reason: "\(Errno.last)")
+        let lastLine = LastLine()
+        let onLine: @Sendable (String) -> Void = { line in
+            lastLine.time.withLock { $0 = SystemClock().now }
+            onOutput?(line)
         }
+        guard
+            let pipes = ProgramPipes(
+                input: input, stdoutPipe: output, onOutput: stallTimeout == nil ? onOutput : onLine,
+                consumesErrorLine: consumesErrorLine)
+        else { throw .notStarted(executable: executable, reason: "\(Errno.last)") }
         let process = try start(path, with: pipes)
         pipes.closeChildEnds()
         let reading = Task { await pipes.communicate() }
-        if await process.waitForExit(by: deadline), !Task.isCancelled {
+        if await waitForExit(of: process, by: deadline, lastLine), !Task.isCancelled {
             let ending = ProgramResult.Termination(waitStatus: process.waitStatus ?? Self.unknownWaitStatus)
             // If a signal killed the process, kill the other processes in its session too, because its children would
             // otherwise keep running. For example, the child of pg_basebackup would keep writing WAL files.
@@ -61,6 +73,20 @@ package struct ProgramRun: Sendable {
         await Task { await terminate(process) }.value
         pipes.cancel()
         throw isCancelled ? .cancelled(executable: executable) : .timedOut(executable: executable)
+    }
+
+    private final class LastLine: Sendable {
+        let time = Mutex(SystemClock().now)
+    }
+
+    private func waitForExit(of process: ProcessHandle, by deadline: Moment, _ lastLine: LastLine) async -> Bool {
+        var limit: Moment {
+            stallTimeout.map { timeout in min(deadline, lastLine.time.withLock { $0 } + timeout) } ?? deadline
+        }
+        repeat {
+            if await process.waitForExit(by: limit) { return true }
+        } while !Task.isCancelled && SystemClock().now < limit
+        return false
     }
 
     /// Returns the path of the executable. This call blocks if the file system hangs.

@@ -19,6 +19,7 @@ extension ModelServer {
     func parameter(_ name: String, by deadline: Moment) async -> ParameterReading? { nil }
     func hasRunningProcesses() async -> Bool { false }
     func resumeReplay(by deadline: Moment) async {}
+    func prewarm(_ replicas: [Member], by deadline: Moment) async {}
     func terminateSessionsBlockingReplay(by deadline: Moment) async {}
     func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamingFailure? { nil }
     func cloneByBaseBackup(of leader: Member) async throws(JobFailure) { try await clone(from: leader) }

@@ -215,6 +215,7 @@ actor ModelServer: AllServerCapabilities {
     }
 
     func removeDataDirectory() async throws(JobFailure) { control = nil }
+    func invalidateDataDirectory() async throws(JobFailure) { control = nil }
 
     func start(_ start: StartupRole, timeout: Duration) async throws(JobFailure) {
         did.append("start")

@@ -158,6 +158,16 @@ import Testing
         #expect(immediate.nextStep(for: frozen, at: .start) == .kill(.processesFrozen))
     }
 
+    @Test func `a shutdown checkpoint times out only after its last write`() {
+        var stop = Self.supervision()
+        let steps = Self.steps(&stop, seconds: 0...1000) { second in
+            var snapshot = Look(controlFileState: .shuttingDown)
+            snapshot.checkpointerBytesWritten = UInt64(min(second, 700)) * 8192
+            return snapshot
+        }
+        #expect(steps == [1000: .stopImmediately(.overallTimeoutExpired)])
+    }
+
     @Test func `nothing takes longer than a start may`() {
         var stop = Self.supervision()
         let found = Self.steps(&stop, seconds: 290...301) { _ in Look(controlFileState: .inProduction) }

@@ -1,5 +1,6 @@
 // Promotes real replicas that are busy with queries, or that accept no connections yet.
 
+import Glibc
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniHA
@@ -75,8 +76,25 @@ import Testing
             try await old.crash()
             #expect(await status(database)?.position ?? .zero >= end)
 
+            // The setting cannot take effect while the checkpointer is stalled.
+            let names = SynchronousStandbyNamesSource.managedByAgent("ANY 1 (other)")
+            let commit = database.server.synchronousCommit
+            try await database.server.replication.follow(.nobody, restart: false)
+            let children = await database.base.tracker.postmaster?.children()
+            let checkpointer = try #require(children?.first { $0.isCheckpointer }).pid
+            kill(checkpointer, SIGSTOP)
+            await #expect(throws: JobFailure.self) { try await commit.setSynchronousNames(names, by: soon(2)) }
+            kill(checkpointer, SIGCONT)
+            try await commit.setSynchronousNames(names, by: soon())
+
             try await promote(database)
             #expect(try await new.value("SELECT string_agg(id::text, ',') FROM t") == "1")
+            let writer = try await SQLConnection.open(new.superuser, by: soon())
+            let insert = Task { try await writer.execute("INSERT INTO t VALUES (2)", by: soon()) }
+            defer { insert.cancel() }
+            try await eventually("the commit waits for a standby") {
+                try await new.value("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'") == "1"
+            }
             await batch.close()
         }
     }

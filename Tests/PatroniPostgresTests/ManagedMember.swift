@@ -64,7 +64,8 @@ extension TestMember {
             configuration, cluster: ClusterSettings(), time: time, logger: logger, binaries: programs)
         let lostWAL = await LostWALKeeper(base)
         let database = await LocalDatabase(
-            base, lostWAL: lostWAL, upgrader: MajorUpgrader(base, lostWAL: lostWAL), restorer: ClusterRestorer(base))
+            base, lostWAL: lostWAL, upgrader: MajorUpgrader(base, lostWAL: lostWAL), restorer: ClusterRestorer(base),
+            rebuilder: ReplicaRebuilder(base))
         await database.postmaster.adoptRunningServer(by: soon())
         return database
     }

@@ -14,6 +14,9 @@ extension WhyPage {
     func addPersistentProblems(to page: inout JSONObject) {
         page["full_volume"] = snapshot.diagnosticConditions.directoryOnFullVolume.map(JSON.string)
         page["apply_delay"] = snapshot.diagnosticConditions.recoveryMinApplyDelay.map(JSON.string)
+        if [.creatingReplica, .starting, .running].contains(snapshot.state) {
+            page["rebuild"] = snapshot.diagnosticConditions.rebuild?.json
+        }
         let failoverSlots = snapshot.diagnosticConditions.failoverSlots
         if !failoverSlots.isEmpty { page["failover_slots"] = .array(failoverSlots.map(JSON.string)) }
         // Report a clone failure only while the member has no usable data. If a reinitialization was refused, the

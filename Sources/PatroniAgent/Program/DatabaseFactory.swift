@@ -10,6 +10,7 @@ enum DatabaseFactory {
     static func make(_ base: BaseComponents) -> LocalDatabase {
         let lostWAL = LostWALKeeper(base)
         return LocalDatabase(
-            base, lostWAL: lostWAL, upgrader: MajorUpgrader(base, lostWAL: lostWAL), restorer: ClusterRestorer(base))
+            base, lostWAL: lostWAL, upgrader: MajorUpgrader(base, lostWAL: lostWAL), restorer: ClusterRestorer(base),
+            rebuilder: ReplicaRebuilder(base))
     }
 }

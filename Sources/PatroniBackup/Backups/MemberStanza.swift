@@ -16,19 +16,23 @@ struct MemberStanza: Sendable {
     let configuration: PgBackRestConfiguration?
     var pgBackRest: PgBackRest
 
-    /// Bounds a backup that hangs. A slow backup is reported as overdue long before.
-    private static let backupTimeout = Duration.seconds(7 * 86400)
-
     init(_ settings: BackupSettings, of member: AgentConfiguration, workDirectory: FilePath? = nil) throws(BackupError)
     {
-        let directory = workDirectory ?? member.backup.workDirectory
+        var backup = member.backup
+        backup.workDirectory = workDirectory ?? backup.workDirectory
+        try self.init(settings, scope: member.scope, postgres: member.postgres, member: backup)
+    }
+
+    init(_ settings: BackupSettings, scope: String, postgres: PostgresSettings, member: MemberBackupSettings)
+        throws(BackupError)
+    {
         configuration = try settings.repository.map { repository throws(BackupError) in
             try PgBackRestConfiguration(
-                repository: repository, stanza: settings.stanza, credentials: member.backup.credentials,
-                dataDirectory: member.postgres.dataDirectory, workDirectory: directory)
+                repository: repository, stanza: settings.stanza, credentials: member.credentials,
+                dataDirectory: postgres.dataDirectory, workDirectory: member.workDirectory)
         }
         pgBackRest = PgBackRest(stanza: settings.stanza, configurationFile: configuration?.file)
-        (self.settings, scope, postgres, self.workDirectory) = (settings, member.scope, member.postgres, directory)
+        (self.settings, self.scope, self.postgres, workDirectory) = (settings, scope, postgres, member.workDirectory)
     }
 
     var walDirectory: FilePath { postgres.dataDirectory.appending("pg_wal") }
@@ -55,7 +59,8 @@ struct MemberStanza: Sendable {
 
     /// Runs a command that connects to PostgreSQL. With the agent's configuration file, it uses the agent's credentials.
     func runConnected(
-        _ command: String, _ arguments: [String] = [], within limit: Duration = PgBackRest.queryTimeout,
+        _ command: String, _ arguments: [String] = [],
+        by deadline: Moment = SystemClock().now + PgBackRest.queryTimeout,
         onProgress: (@Sendable (Int) -> Void)? = nil
     ) async throws(BackupError) {
         var (pgBackRest, arguments) = (pgBackRest, arguments)
@@ -65,7 +70,7 @@ struct MemberStanza: Sendable {
             if let option = Self.connectionOptions[name] { arguments.append("--\(option)=\(value)") }
             if let variable = Self.connectionVariables[name] { pgBackRest.environment[variable] = value }
         }
-        try await pgBackRest.run(command, arguments, by: SystemClock().now + limit, onProgress: onProgress)
+        try await pgBackRest.run(command, arguments, by: deadline, onProgress: onProgress)
     }
 
     private static let connectionOptions = ["port": "pg1-port", "user": "pg1-user", "dbname": "pg1-database"]
@@ -104,7 +109,7 @@ struct MemberStanza: Sendable {
         let retention = ["--repo1-retention-full-type=time", "--repo1-retention-full=\(settings.keepDays)"]
         try await runConnected(
             "backup", ["--type=\(type.rawValue)", "--no-backup-standby"] + (configuration == nil ? [] : retention),
-            within: Self.backupTimeout, onProgress: onProgress)
+            by: .distantFuture, onProgress: onProgress)
     }
 
     /// Lists the backups and the recoverable time ranges of all repositories.

@@ -21,6 +21,8 @@ package struct PgBackRest: Sendable, Hashable {
     package static let queryTimeout = Duration.seconds(120)
     /// The time allowed for listing the archive, which can have hundreds of thousands of files.
     static let listingTimeout = Duration.seconds(3600)
+    /// How long a backup or restore can log nothing. pgBackRest logs each file, but not the expiry of each old one.
+    private static let stallTimeout = Duration.seconds(12 * 3600)
     /// The environment for a check during which an operator waits. It shortens the retries on an unreachable repository.
     package static let failFastEnvironment = ["PGBACKREST_IO_TIMEOUT": "10"]
 
@@ -55,10 +57,11 @@ package struct PgBackRest: Sendable, Hashable {
         let logging = ["--log-level-console=\(onProgress == nil ? "off" : "detail")", "--log-level-stderr=warn"]
         let readsOneRepository = ["info", "repo-ls", "repo-get", "restore"].contains(command)
         let repository = readsOneRepository ? repositoryKey.map { ["--repo=\($0)"] } ?? [] : []
-        let program = ProgramRun(
+        var program = ProgramRun(
             launcher + commandLine + logging + repository + [command] + arguments, environment: environment,
             input: input,
             output: .captured(limit: onProgress == nil ? 1 << 29 : 1 << 20))
+        if onProgress != nil { program.stallTimeout = Self.stallTimeout }
         let result: ProgramResult
         do throws(ProgramError) {
             result = try await program.result(by: deadline) { line in

@@ -45,7 +45,6 @@ struct ArchiveFlush: Sendable {
         )
         .compactMap { $0[0] }
         var (archived, deadline): (String?, Moment) = (nil, clock.now + Self.stallTimeout)
-        let limit = clock.now + .seconds(600)
         while true {
             let status = try await query(
                 """
@@ -53,7 +52,7 @@ struct ArchiveFlush: Sendable {
                 FROM pg_catalog.pg_stat_archiver
                 """, ["pg_wal/archive_status/\(segment).ready"])
             if status?.bool("is_waiting") == false { break }
-            if status?[0] != archived { (archived, deadline) = (status?[0], min(limit, clock.now + Self.stallTimeout)) }
+            if status?[0] != archived { (archived, deadline) = (status?[0], clock.now + Self.stallTimeout) }
             if clock.now >= deadline {
                 failure = BackupError(
                     "the primary could not archive WAL segment \(segment)",

@@ -41,13 +41,9 @@ extension Recovery {
     ) async throws(BackupError) {
         let destinations = await offPool { tablespaces.destinations(for: plan) }
         try await tablespaces.claim(Array(destinations.values))
-        let hasExclusions = try await !source.version().lexicographicallyPrecedes([2, 34])
-        // Without link options, pgBackRest restores a symbolic link such as `pg_wal` as a directory. With any other
-        // type, releases from 2.55 reject a backup that is not an ancestor of the archive's newest timeline.
         let arguments =
-            ["--pg1-path=\(directory)", "--set=\(plan.backupLabel)", "--type=immediate", "--no-link-all", "--no-delta"]
-            + (["link-map", "db-include", "tablespace-map-all"] + (hasExclusions ? ["db-exclude"] : []))
-            .map { "--reset-\($0)" } + destinations.map { "--tablespace-map=\($0.key)=\($0.value)" }
+            try await source.restoreArguments(plan.backupLabel, into: directory, tablespaces: destinations)
+            + ["--no-delta"]
         progress("restoring backup \(plan.backupLabel)")
         let reserve = await offPool { DiskReserve(for: [directory] + destinations.values) }
         try await reserve.protect(from: "the recovery", time: time) { () throws(BackupError) in
@@ -67,6 +63,19 @@ extension Recovery {
 }
 
 extension PgBackRest {
+    /// Returns the arguments that restore a whole backup, whatever the operator's configuration specifies. `tablespaces`
+    /// are the destinations by OID. A symbolic link such as `pg_wal` is restored as a directory, unless it is mapped.
+    func restoreArguments(
+        _ label: String, into directory: FilePath, tablespaces: [String: FilePath], walDirectory: FilePath? = nil
+    ) async throws(BackupError) -> [String] {
+        let hasExclusions = try await !version().lexicographicallyPrecedes([2, 34])
+        let resets = ["db-include", "tablespace-map-all"] + (hasExclusions ? ["db-exclude"] : [])
+        // With any other type, releases from 2.55 reject a backup that is not an ancestor of the archive's newest timeline.
+        return ["--pg1-path=\(directory)", "--set=\(label)", "--type=immediate", "--no-link-all"]
+            + [walDirectory.map { "--link-map=pg_wal=\($0)" } ?? "--reset-link-map"] + resets.map { "--reset-\($0)" }
+            + tablespaces.map { "--tablespace-map=\($0.key)=\($0.value)" }
+    }
+
     /// Returns the location of each tablespace, keyed by OID. It reads the backup's manifest, because `pgbackrest info`
     /// reports tablespaces as JSON only since release 2.41.
     func tablespaces(inBackup label: String) async throws(BackupError) -> [String: String] {

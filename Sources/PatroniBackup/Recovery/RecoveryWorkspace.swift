@@ -27,7 +27,7 @@ package struct RecoveryWorkspace: Sendable {
 
     /// Runs a shell script, which receives `arguments` as `$1`, `$2` and so on.
     package func shell(_ script: String, _ arguments: [String], input: String? = nil) async throws(BackupError) {
-        let result = try await run(script, arguments, input: input, by: time.now + .seconds(3600))
+        let result = try await run(script, arguments, input: input, by: .distantFuture)
         if !result.isSuccess {
             throw BackupError("could not change the files of \"\(dataDirectory)\": \(result.errorSummary)")
         }

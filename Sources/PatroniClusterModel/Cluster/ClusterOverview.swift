@@ -23,6 +23,7 @@ package struct ClusterOverview: Sendable, Hashable {
         package var fencingMechanisms: String?
         /// The replication progress, or nil for the leader.
         package var progress: ReplicationProgress?
+        package var rebuild: RebuildProgress?
     }
 
     package enum Role: String, Sendable, Hashable {
@@ -114,6 +115,7 @@ extension ClusterOverview.Row {
         scheduledRestart = member.scheduledRestart
         tags = member.tags.values
         site = member.site
+        rebuild = member.rebuild
         fencingMechanisms = member.fencingMechanisms
         let leader = cluster.status.leaderLSN ?? .zero
         progress =
@@ -142,6 +144,7 @@ extension ClusterOverview.Row {
         out["scheduled_restart"] = scheduledRestart.map(JSON.object)
         if !tags.isEmpty { out["tags"] = .object(tags) }
         out["site"] = site.map { .string($0.text) }
+        out["rebuild"] = rebuild?.json
         if includingFencingMechanisms { out["guards"] = fencingMechanisms.map(JSON.string) }
         if let progress {
             for (name, distance) in [

@@ -30,6 +30,7 @@ extension Member {
         out["guards"] = fencingMechanisms.map(JSON.string)
         out["sealing"] = sealedFailoverStatus.map { .object($0.json) }
         out["upgrade_protocol"] = upgradeProtocolVersion.map { .int(Int64($0)) }
+        out["rebuild"] = rebuild?.json
         out["instance"] = instance?.json
         out["contender"] = conflictingInstance?.json
         return out
@@ -75,6 +76,7 @@ extension Member {
         fencingMechanisms = object["guards"]?.string
         sealedFailoverStatus = object["sealing"]?.object.map { SealedFailoverStatus($0) }
         upgradeProtocolVersion = object["upgrade_protocol"]?.int.map { Int($0) }
+        rebuild = object["rebuild"].flatMap(RebuildProgress.init(json:))
         instance = object["instance"].flatMap(AgentInstance.init(json:))
         conflictingInstance = object["contender"].flatMap(AgentInstance.init(json:))
     }

@@ -43,6 +43,7 @@ package struct Member: Sendable, Hashable, Codable {
     package var conflictingInstance: AgentInstance?
     /// The agent's ``MajorUpgrade/protocolVersion``; nil for Patroni and older builds.
     package var upgradeProtocolVersion: Int?
+    package var rebuild: RebuildProgress?
 
     private enum CodingKeys: String, CodingKey {
         case name, connectionURL, apiURL, state, role, patroniVersion = "version", proxyURL,
@@ -51,6 +52,7 @@ package struct Member: Sendable, Hashable, Codable {
         case site, scheduledRestart, isPaused, fencingMechanisms = "guards", sealedFailoverStatus = "sealing", instance,
             conflictingInstance =
             "contender", upgradeProtocolVersion = "upgradeProtocol"
+        case rebuild
     }
 
     package init(name: MemberName) { self.name = name }

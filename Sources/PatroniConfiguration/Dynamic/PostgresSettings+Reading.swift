@@ -56,11 +56,12 @@ extension PostgresSettings {
         usesUnixSocket = reader.flag("postgresql.use_unix_socket")
         usesUnixSocketForReplication = reader.flag("postgresql.use_unix_socket_repl")
         if let seconds = reader.integer("postgresql.pg_ctl_timeout") { startTimeout = .seconds(seconds) }
+        if let seconds = reader.integer("postgresql.prewarm_timeout") { prewarmTimeout = .seconds(min(seconds, 300)) }
         for event in Schema.callbackNames { callbacks[event] = reader.nonEmptyText("postgresql.callbacks.\(event)") }
         let methods =
             reader.tree.value("postgresql.create_replica_methods").flatMap(Setting.stringList)
             ?? reader.list("postgresql.create_replica_method") ?? []
-        if !methods.isEmpty { replicaCreationMethods = methods }
+        if !methods.isEmpty { (replicaCreationMethods, hasExplicitReplicaCreationMethods) = (methods, true) }
         prePromoteCommand = reader.nonEmptyText("postgresql.pre_promote")
         beforeStopCommand = reader.nonEmptyText("postgresql.before_stop")
         lostWAL.maximumTotalSize = reader.integer("postgresql.lost_wal.size") ?? lostWAL.maximumTotalSize

@@ -37,6 +37,7 @@ extension AgentConfiguration {
         backup = MemberBackupSettings(
             local: tree, dynamic: dynamic, cluster: clusterID, dataDirectory: postgres.dataDirectory)
         backup.addArchiveParameters(to: &postgres.parameters)
+        if backup.shared != nil { postgres.backup = backup }
     }
 
     /// Validates the local configuration. Throws one error that lists all problems, with missing required settings

@@ -135,6 +135,12 @@ extension Schema {
             "postgresql.pg_ctl_timeout", .integer(0...Int64.max, unit: "s"), default: 60, in: .localOrDynamic,
             help: "Time in seconds to wait for PostgreSQL to start."),
         Setting(
+            "postgresql.prewarm_timeout", .integer(0...300, unit: "s"), default: 0, in: .localOrDynamic,
+            help: """
+                Maximum time in seconds for loading the primary's cached blocks on the candidate before a switchover. \
+                Requires the extension pg_prewarm. If set to 0, no blocks are loaded.
+                """),
+        Setting(
             "postgresql.use_pg_rewind", .boolean, default: false, in: .localOrDynamic,
             help: "Runs pg_rewind on a member whose timeline has diverged, such as a former primary."),
         Setting(

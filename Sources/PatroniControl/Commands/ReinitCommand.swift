@@ -1,4 +1,4 @@
-// The `reinit` command, which deletes a replica's data and clones it again. With `--wait`, it waits for success or
+// The `reinit` command, which replaces a replica's data. With `--wait`, it waits for success or
 // failure.
 
 import ArgumentParser
@@ -11,14 +11,14 @@ import PatroniSupport
 
 struct ReinitCommand: ControlCommand {
     static let configuration = CommandConfiguration(
-        commandName: "reinit", abstract: "Reinitialize replicas from a new base backup")
+        commandName: "reinit", abstract: "Reinitialize replicas from a backup or from another member")
 
     @ParentCommand var patronictl: Patronictl
     @Argument(help: "Cluster name") var clusterName: String
     @OptionGroup var group: GroupOption
     @Argument(help: "Member names") var memberNames: [String] = []
     @OptionGroup var force: ForceOption
-    @Flag(name: .customLong("from-leader"), help: "Take the base backup from the leader")
+    @Flag(name: .customLong("from-leader"), help: "Take a base backup from the leader, even if backups are set up")
     var fromLeader = false
     @Flag(name: .customLong("wait"), help: "Wait until reinitialization completes")
     var wait = false
@@ -105,13 +105,23 @@ private struct ReinitProgress {
     /// The member's last failure before this request.
     let previousFailure: JSON?
     var consecutiveIdlePollCount = 0
+    /// The progress that was printed last.
+    var shown: RebuildProgress?
 
     /// Checks the progress of the reinitialization, using both the member's state and its last reported failure. The
     /// state alone might never show a failure, because the member retries a failed clone immediately.
     mutating func poll(_ session: ControlSession) async throws(ControlError) -> Progress {
-        if let failure = await session.lastFailedJob(of: member), failure != previousFailure {
+        let page = await session.fetchJSON("why", from: member, within: .seconds(5))
+        if let failure = page?["last_failure"], !failure.isNull, failure != previousFailure {
             return .failed(
                 "\(failure["task"]?.string ?? "unknown task"): \(failure["why"]?.string ?? "no reason reported")")
+        }
+        if let rebuild = page?["rebuild"].flatMap(RebuildProgress.init(json:)) {
+            if rebuild.step != shown?.step || rebuild.percentage != shown?.percentage {
+                session.terminal.printLine("\(member.name): \(rebuild)")
+            }
+            shown = rebuild
+            return .running
         }
         let answer = try await session.sendOrFail(.get, "patroni", to: member)
         let state = answer.json?["state"]?.string ?? "unknown"

@@ -69,7 +69,8 @@ struct MemberTable {
         // The Guards column does not exist in Patroni. It appears only with `--extended`, and only if the cluster has
         // patroni-swift members.
         let own = isExtended && rows.contains { $0.fencingMechanisms != nil } ? ["Guards"] : []
-        return all.filter { isExtended || $0.1 }.map(\.0) + own
+        let rebuild = rows.contains { $0.rebuild != nil } ? ["Rebuild"] : []
+        return all.filter { isExtended || $0.1 }.map(\.0) + own + rebuild
     }
 
     /// Whether ports must be shown. Host names are enough only if all members use port 5432 and no two share a host
@@ -118,6 +119,7 @@ struct MemberTable {
             guard let restart = row.scheduledRestart, let schedule = restart["schedule"] else { return "" }
             let version = restart["postgres_version"].map { " if version < \($0.pythonText)" } ?? ""
             return .string(schedule.pythonText + version)
+        case "Rebuild": return .string(row.rebuild?.description ?? "")
         case "Guards": return .string(row.fencingMechanisms ?? "")
         default: return tagsCell(row)
         }

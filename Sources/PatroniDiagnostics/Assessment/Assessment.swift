@@ -156,7 +156,9 @@ package struct Assessment: Sendable {
     {
         let name = row.name
         if member.isUnreachable { return unreachableProblem(of: name, leader) }
-        if let trouble = fullVolumeProblem(of: name) ?? cloneProblem(of: name) ?? problem(withState: row) {
+        if let trouble = fullVolumeProblem(of: name) ?? cloneProblem(of: name) ?? rebuildProblem(of: row)
+            ?? problem(withState: row)
+        {
             return trouble
         }
         let isDelayed = applyDelay(of: name) != nil
@@ -230,6 +232,14 @@ package struct Assessment: Sendable {
         return Problem(
             shortLabel: "not responding", message: "\(name) is not responding.",
             advice: "Check that its node is up and patroni is running.", isSevere: true)
+    }
+
+    private func rebuildProblem(of row: ClusterOverview.Row) -> Problem? {
+        row.rebuild.map {
+            Problem(
+                shortLabel: "rebuilding, \($0.percentage)%", message: "\(row.name) is being rebuilt: \($0).",
+                advice: "Wait for the rebuild to finish.")
+        }
     }
 
     private func problem(withState row: ClusterOverview.Row) -> Problem? {
@@ -343,12 +353,4 @@ extension ClusterOverview.PositionWithLag {
 
 extension Duration {
     package var secondsRoundedUp: Int64 { components.seconds + (components.attoseconds > 0 ? 1 : 0) }
-
-    /// The duration rounded to one unit, such as `40 s`, `12 min`, `3 h` or `5 days`.
-    package var roundedDescription: String {
-        let seconds = max(0, wholeSeconds)
-        if seconds < 100 { return "\(seconds) s" }
-        if seconds < 5400 { return "\((seconds + 30) / 60) min" }
-        return seconds < 129_600 ? "\((seconds + 1800) / 3600) h" : "\((seconds + 43200) / 86400) days"
-    }
 }

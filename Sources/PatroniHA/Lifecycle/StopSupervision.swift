@@ -25,6 +25,8 @@ package struct StopSupervision: Sendable, Hashable {
         package var archivingFile: String?
         /// Whether the only server process is a checkpointer that is not writing a checkpoint.
         package var hasOnlyIdleCheckpointer = false
+        /// The bytes that the checkpointer has written since its start, if that is known.
+        package var checkpointerBytesWritten: UInt64?
 
         package init(
             controlFileState: ControlState?, clientCount: Int = 0, walSenders: [WALSenderProcess] = [],
@@ -64,7 +66,7 @@ package struct StopSupervision: Sendable, Hashable {
     package enum EscalationCause: String, Sendable, Hashable {
         case primaryStopTimeoutExpired = "primary_stop_timeout has expired"
         case clientsStillConnected = "client sessions did not terminate"
-        case overallTimeoutExpired = "the shutdown has exceeded primary_start_timeout (minimum 60 s)"
+        case overallTimeoutExpired = "the shutdown has made no progress for primary_start_timeout (minimum 60 s)"
         case archiveCommandStalled = "the shutdown is blocked by archive_command"
         case interruptedCrashRestart = "PostgreSQL does not complete a shutdown that has interrupted its crash restart"
         case processesFrozen = "the server processes are suspended (SIGSTOP)"
@@ -88,7 +90,7 @@ package struct StopSupervision: Sendable, Hashable {
     package var stopTimeout: Duration?
     /// How long to wait for client sessions that ignore a fast shutdown. The value is `ttl`.
     package var clientTimeout: Duration
-    /// The maximum duration of the whole shutdown, derived from the start timeout.
+    /// How long the shutdown can take after the checkpointer's last write. It is derived from the start timeout.
     package var overallTimeout: Duration
     /// Whether no WAL sender is terminated, because its receiver cannot get the remaining WAL later.
     package var keepsWALSenders = false
@@ -98,6 +100,8 @@ package struct StopSupervision: Sendable, Hashable {
     private var lastShutdownProgressAt: Moment
     private var fileBeingArchived: FileBeingArchived?
     private var idleInRecoverySince: Moment?
+    private var checkpointerBytesWritten: UInt64?
+    private var lastCheckpointerWriteAt: Moment?
 
     private struct FileBeingArchived: Sendable, Hashable {
         var file: String
@@ -158,7 +162,7 @@ package struct StopSupervision: Sendable, Hashable {
         {
             return .archiveCommandStalled
         }
-        return taken >= overallTimeout ? .overallTimeoutExpired : nil
+        return now - (lastCheckpointerWriteAt ?? requestedAt) >= overallTimeout ? .overallTimeoutExpired : nil
     }
 
     private mutating func record(_ snapshot: ProcessSnapshot, _ now: Moment) {
@@ -169,6 +173,10 @@ package struct StopSupervision: Sendable, Hashable {
             lastShutdownProgressAt = now
         }
         self.isShutdownCheckpointWritten = isShutDown
+        if let written = snapshot.checkpointerBytesWritten {
+            if written > checkpointerBytesWritten ?? written { lastCheckpointerWriteAt = now }
+            checkpointerBytesWritten = written
+        }
         let isRecovering = [.inArchiveRecovery, .inCrashRecovery].contains(snapshot.controlFileState)
         idleInRecoverySince = isRecovering && snapshot.hasOnlyIdleCheckpointer ? idleInRecoverySince ?? now : nil
         // The archive timeout restarts for each WAL file, so an archiver that makes progress is never interrupted.

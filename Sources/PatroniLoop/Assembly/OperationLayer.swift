@@ -41,10 +41,12 @@ struct OperationLayer {
             config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
             jobs: state.jobs, lease: state.lease,
             leaseKeeper: leadership.leaseKeeper, board: status.statusBoard, checkpointer: services.checkpointer,
-            handover: services.handover, shutdown: services.shutdown, dcs: ports.dcs, callbacks: ports.callbacks,
+            handover: services.handover, shutdown: services.shutdown, dcs: ports.dcs,
+            replication: ports.server.replication, callbacks: ports.callbacks,
             time: ports.time, log: ports.logger)
         demoter = Demoter(
-            ruleState: state.ruleState, lease: state.lease, leaseKeeper: leadership.leaseKeeper,
+            ruleState: state.ruleState, postgres: state.postgres, lease: state.lease,
+            leaseKeeper: leadership.leaseKeeper,
             shutdown: services.shutdown,
             switchover: switchover, postmaster: ports.server.postmaster, archiver: ports.server.archiver,
             callbacks: ports.callbacks, time: ports.time, log: ports.logger)

@@ -69,7 +69,7 @@ final class DataProvisioner {
 
     /// Replaces the data by using the configured replica creation methods.
     func reinitialize(from source: CloneSource, isolation: isolated any Actor = #isolation) async throws(JobFailure) {
-        try await deleteData(beforeCloningFrom: source)
+        try await discardData(beforeCloningFrom: source)
         try await clone(from: source)
     }
 
@@ -77,7 +77,7 @@ final class DataProvisioner {
     func reinitialize(fromLeader name: MemberName, isolation: isolated any Actor = #isolation) async throws(JobFailure)
     {
         let leader = try cluster.requireMember(name)
-        try await deleteData(beforeCloningFrom: .leader(leader.name))
+        try await discardData(beforeCloningFrom: .leader(leader.name))
         try await upgradeFiles.switchBinariesIfUpgraded()
         try await bootstrapper.cloneByBaseBackup(of: leader)
     }
@@ -90,9 +90,9 @@ final class DataProvisioner {
         try await bootstrapper.cloneByBaseBackup(of: leader)
     }
 
-    /// Stops PostgreSQL and deletes the data directory, after verifying that the clone source is available. A server
+    /// Stops PostgreSQL and invalidates the data directory, after verifying that the clone source is available. A server
     /// that does not stop in time is killed (HA-412).
-    private func deleteData(beforeCloningFrom source: CloneSource) async throws(JobFailure) {
+    private func discardData(beforeCloningFrom source: CloneSource) async throws(JobFailure) {
         _ = try await upgradeFiles.findUpgradedBinaries()
         await publisher.beginSyncStandbyOptOut()
         defer { publisher.endSyncStandbyOptOut() }
@@ -102,7 +102,7 @@ final class DataProvisioner {
             source == .remote
             ? cluster.upstream(for: .remote, settings) : Upstream(member: cluster.current?.leaderMember)
         await lostWAL.preserveLostWAL(comparedWith: leader)
-        try await bootstrapper.removeDataDirectory()
+        try await bootstrapper.invalidateDataDirectory()
     }
 
     func stopReplica() async throws(JobFailure) {

@@ -9,6 +9,7 @@ import PatroniSupport
 
 final class Demoter {
     private let ruleState: RuleStateHolder
+    private let postgres: PostgresStateCache
     private let lease: LeaseStatus
     private let leaseKeeper: LeaseKeeper
     private let shutdown: ShutdownCoordinator
@@ -20,11 +21,13 @@ final class Demoter {
     private let log: Logger
 
     init(
-        ruleState: RuleStateHolder, lease: LeaseStatus, leaseKeeper: LeaseKeeper, shutdown: ShutdownCoordinator,
+        ruleState: RuleStateHolder, postgres: PostgresStateCache, lease: LeaseStatus, leaseKeeper: LeaseKeeper,
+        shutdown: ShutdownCoordinator,
         switchover: SwitchoverCoordinator, postmaster: any PostmasterControl, archiver: any WALArchiving,
         callbacks: any RoleCallbacks, time: any TimeSource, log: Logger
     ) {
         self.ruleState = ruleState
+        self.postgres = postgres
         self.lease = lease
         self.leaseKeeper = leaseKeeper
         self.shutdown = shutdown
@@ -47,7 +50,8 @@ final class Demoter {
         case .withoutDCS: try await stopBeforeLeaseExpires(demotion.stopMode)
         case .immediate:
             // A hung server is killed, so that the next primary does not have to wait for it.
-            try await postmaster.stop(.immediate, by: now + Timeouts.immediateStop)
+            let isHung = if case .unresponsive = postgres.status { true } else { false }
+            try await postmaster.stop(.immediate, by: now + (isHung ? Timeouts.hungServerStop : Timeouts.immediateStop))
             await leaseKeeper.release(lastLSN: nil)
         case .toStandbyCluster:
             try await demoteToStandbyCluster()

@@ -2,6 +2,7 @@
 
 import Logging
 import PatroniClusterModel
+import PatroniConfiguration
 import PatroniHA
 import PatroniPlatform
 import PatroniPorts
@@ -20,6 +21,7 @@ final class SwitchoverCoordinator {
     private let handover: HandoverMonitor
     private let shutdown: ShutdownCoordinator
     private let dcs: any DCSClient
+    private let replication: any ReplicationControl
     private let callbacks: any RoleCallbacks
     private let time: any TimeSource
     private let log: Logger
@@ -28,7 +30,8 @@ final class SwitchoverCoordinator {
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
         jobs: JobStatus, lease: LeaseStatus,
         leaseKeeper: LeaseKeeper, board: StatusBoard, checkpointer: Checkpointer, handover: HandoverMonitor,
-        shutdown: ShutdownCoordinator, dcs: any DCSClient, callbacks: any RoleCallbacks, time: any TimeSource,
+        shutdown: ShutdownCoordinator, dcs: any DCSClient, replication: any ReplicationControl,
+        callbacks: any RoleCallbacks, time: any TimeSource,
         log: Logger
     ) {
         self.config = config
@@ -43,6 +46,7 @@ final class SwitchoverCoordinator {
         self.handover = handover
         self.shutdown = shutdown
         self.dcs = dcs
+        self.replication = replication
         self.callbacks = callbacks
         self.time = time
         self.log = log
@@ -63,8 +67,9 @@ final class SwitchoverCoordinator {
     /// Runs a checkpoint and, for a switchover of a primary, waits until a candidate has received it. A stalled candidate
     /// thus causes no write downtime.
     func prepare(for request: FailoverRequest, isolation: isolated any Actor = #isolation) async -> JobOutcome {
-        let position = postgres.primaryLSN
         let isRequested = { self.cluster.lastKnown?.failover == request }
+        if request.isSwitchover { await prewarmCandidates(of: request, while: isRequested) }
+        let position = postgres.primaryLSN
         // A manual failover does not wait long, because the reason for it might be a failing disk.
         let failoverDeadline = time.now + config.settings.ttl
         let hasWrittenRecord = await checkpointer.checkpointBeforeStop {
@@ -81,6 +86,23 @@ final class SwitchoverCoordinator {
         if Task.isCancelled { return .cancelled }
         jobs.recordPreparedRequest(request)
         return .succeeded
+    }
+
+    /// The wait ends early if the primary fails, because the rules do not replace it during a job.
+    private func prewarmCandidates(of request: FailoverRequest, while isRequested: () -> Bool) async {
+        let deadline = time.now + config.local.postgres.prewarmTimeout
+        guard time.now < deadline, postgres.status.isPrimary, let state = cluster.lastKnown else { return }
+        let candidates = state.members.filter { member in
+            if let candidate = request.candidate { return member.name == candidate }
+            return member.name != config.memberName && member.isRunning && member.isEligibleForPromotion
+                && (request.site == nil || member.site == request.site)
+                && (!config.settings.isSynchronous || state.sync.hasStandby(member.name))
+        }
+        let loading = Task { [replication] in await replication.prewarm(candidates, by: deadline) }
+        defer { loading.cancel() }
+        while time.now < deadline, isRequested(), !Task.isCancelled, postgres.status.isPrimary, !lease.isAboutToExpire {
+            if await withDeadline(time.now + .milliseconds(250), time: time, { await loading.value }) != nil { return }
+        }
     }
 
     private func cancel(_ request: FailoverRequest, because reason: String) async -> JobOutcome {

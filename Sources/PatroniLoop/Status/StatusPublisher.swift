@@ -114,6 +114,9 @@ final class StatusPublisher {
         member.fencingMechanisms = leaseGuard.statusSummary
         member.sealedFailoverStatus = seals.publishedState
         member.upgradeProtocolVersion = MajorUpgrade.protocolVersion
+        if [.creatingReplica, .starting, .running].contains(memberStatus.state) {
+            member.rebuild = server.diagnosticConditions.rebuild
+        }
         if lease.isValid {
             member.sealedFailoverStatus?.unresponsiveMembers = heartbeatFailures.persistentlyFailingMembers
         }

@@ -22,4 +22,6 @@ package protocol Bootstrapping: Sendable {
     func canCloneWithoutLeader() async -> Bool
     /// Deletes the data directory of the stopped server.
     func removeDataDirectory() async throws(JobFailure)
+    /// Makes the data directory of the stopped server count as empty. The next clone reuses or deletes its files.
+    func invalidateDataDirectory() async throws(JobFailure)
 }

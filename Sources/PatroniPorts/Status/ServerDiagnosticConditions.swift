@@ -1,5 +1,7 @@
 // Local conditions that explain a member's state. They are reported by `GET /why`, and no rule depends on them.
 
+import PatroniClusterModel
+
 package struct ServerDiagnosticConditions: Sendable, Hashable {
     /// The path of the data or WAL directory if its volume is full, and otherwise nil.
     package var directoryOnFullVolume: String?
@@ -10,6 +12,7 @@ package struct ServerDiagnosticConditions: Sendable, Hashable {
     /// The logical failover slots that consumers can use if this server is or becomes the primary. Empty unless
     /// `manage_synchronized_standby_slots` is on.
     package var failoverSlots: [String] = []
+    package var rebuild: RebuildProgress?
 
     package init(
         directoryOnFullVolume: String? = nil, recoveryMinApplyDelay: String? = nil, rewindObstacle: String? = nil

@@ -19,10 +19,12 @@ struct Bootstrapper {
     private let launcher: ServerLauncher
     private let configuration: ConfigurationManager
     private let preparer: DataDirectoryPreparer
+    private let rebuilder: any ReplicaRebuilding
+    private let progress: RebuildTracker
 
     init(
         _ base: BaseComponents, controller: PostmasterController, launcher: ServerLauncher,
-        configuration: ConfigurationManager
+        configuration: ConfigurationManager, rebuilder: any ReplicaRebuilding
     ) {
         instance = base.instance
         tracker = base.tracker
@@ -34,6 +36,8 @@ struct Bootstrapper {
         self.launcher = launcher
         self.configuration = configuration
         preparer = DataDirectoryPreparer(base)
+        self.rebuilder = rebuilder
+        progress = base.rebuildProgress
     }
 
     // MARK: Creating a new cluster
@@ -167,21 +171,30 @@ struct Bootstrapper {
     }
 
     private func clone(from source: Member?, onlyBaseBackup: Bool) async throws(JobFailure) {
-        try await createReplica { creation throws(ReplicaCreationError) in
+        let restores = !onlyBaseBackup && !instance.settings.hasExplicitReplicaCreationMethods
+        try await createReplica(restoringFor: restores ? source?.endpoint : nil) {
+            creation throws(ReplicaCreationError) in
             try await creation.create(from: source?.endpoint, onlyBaseBackup: onlyBaseBackup)
         }
     }
 
+    /// If `source` is set, the backup repository is tried before `copy`.
     private func createReplica(
-        by copy: (ReplicaCreation) async throws(ReplicaCreationError) -> String
+        restoringFor source: Endpoint? = nil, by copy: (ReplicaCreation) async throws(ReplicaCreationError) -> String
     ) async throws(JobFailure) {
         try await instance.readVersionFromBinaries()
         try await preparer.correctPermissions()
         var relaying = instance.binaries
         relaying.defaultOutput = .capturedAndForwarded
-        let creation = ReplicaCreation(
-            try await instance.server(), relaying, in: instance.cluster.standbyCluster, logger: log, time: time)
-        do throws(ReplicaCreationError) { _ = try await copy(creation) } catch { throw JobFailure(error.description) }
+        let server = try await instance.server()
+        var creation = ReplicaCreation(server, relaying, in: instance.cluster.standbyCluster, logger: log, time: time)
+        creation.progress = progress
+        progress.end(.fetchWAL)
+        var isRestored = false
+        if let source { isRestored = try await rebuilder.restoreBackup(for: server, source: ServerAddress(source)) }
+        do throws(ReplicaCreationError) {
+            if isRestored { try await creation.prepareNewDataDirectory() } else { _ = try await copy(creation) }
+        } catch { throw JobFailure(error.description) }
         do throws(PostmasterError) {
             try await ScriptStartedServer.find(in: instance.settings.dataDirectory, binaries: instance.binaries)?
                 .shutDown()
@@ -221,6 +234,20 @@ struct Bootstrapper {
             let outcome = try await DataDirectoryRemoval.remove(instance.settings.dataDirectory)
             for warning in outcome.warnings { log.warning("\(warning)") }
         } catch { throw JobFailure(error.description) }
+        instance.invalidateVersion()
+    }
+
+    func invalidateDataDirectory() async throws(JobFailure) {
+        if let refusal = JobToken.current.reasonToAbort(at: time.now) {
+            throw JobFailure("not removing the data directory: \(refusal)")
+        }
+        let directory = instance.settings.dataDirectory
+        do throws(RemovalError) {
+            try await offPool { () throws(RemovalError) in try DataDirectoryRemoval.invalidateBlocking(directory) }
+        } catch {
+            // The removal reports the error, or renames a directory that cannot be changed.
+            try await removeDataDirectory()
+        }
         instance.invalidateVersion()
     }
 }

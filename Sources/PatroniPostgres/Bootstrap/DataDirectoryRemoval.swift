@@ -92,7 +92,18 @@ package enum DataDirectoryRemoval {
         }
     }
 
-    private static func removeBlocking(_ path: FilePath, _ version: Int?) throws(RemovalError) -> RemovalOutcome {
+    /// Makes the directory incomplete, but keeps the files that a delta restore can reuse. This call blocks.
+    static func invalidateBlocking(_ path: FilePath) throws(RemovalError) {
+        try ensureSafeToRemove(path)
+        do throws(FileError) {
+            guard try FileReading.kind(path) == .directory else { return }
+            try markForRemoval(path)
+            // Without these files, the directory stays incomplete when a restore program deletes the mark.
+            for name in ["postmaster.opts", "postmaster.pid"] { try DurableFile.remove(path.appending(name)) }
+        } catch { throw .file(error) }
+    }
+
+    static func removeBlocking(_ path: FilePath, _ version: Int?) throws(RemovalError) -> RemovalOutcome {
         try ensureSafeToRemove(path)
         do throws(FileError) {
             let cluster = ClusterOnDisk(path, version: version)

@@ -22,7 +22,9 @@ enum IncompleteDataDirectory {
         // Every postmaster start writes `postmaster.opts`, and base backups never include it.
         if has("postmaster.opts") || has("postmaster.pid") { return false }
         // pg_basebackup gives the manifest its final name only after all files are on disk.
-        if hasControl { return has("backup_manifest.tmp") && has("backup_label") }
+        if hasControl {
+            return has("backup_manifest.tmp") && has("backup_label") || DeltaRestoreTarget.isUnfinished(data)
+        }
         return has("backup_label") || FileReading.exists(CloneMarker.path(data)) && hasFiles(data)
     }
 

@@ -36,6 +36,7 @@ package struct ReplicaCreation: Sendable {
     private let methods: [String]
     let time: any TimeSource
     let logger: Logger
+    var progress: RebuildTracker?
 
     /// If `standbyCluster` lists replica creation methods, they replace the methods in the server's settings.
     package init(
@@ -104,15 +105,22 @@ package struct ReplicaCreation: Sendable {
             }
             guard let failure else {
                 logger.info("replica has been created using \(method)")
-                await removeCloneMarker()
-                do throws(FileError) {
-                    try await ServerConfiguration(server).prepareRestoredDataDirectory(ServerParameters.desired(server))
-                } catch { throw .file(error) }
+                try await prepareNewDataDirectory()
                 return method
             }
             failures.append(failure)
         }
         throw .allMethodsFailed(failures)
+    }
+
+    func prepareNewDataDirectory() async throws(ReplicaCreationError) {
+        await removeCloneMarker()
+        do throws(FileError) {
+            // A method with `keep_data` might have left the control file of the previous data.
+            let mark = server.files.dataDirectory.appending(IncompleteDataDirectory.removalMarker)
+            try await offPool { () throws(FileError) in try DurableFile.remove(mark) }
+            try await ServerConfiguration(server).prepareRestoredDataDirectory(ServerParameters.desired(server))
+        } catch { throw .file(error) }
     }
 
     /// Returns the major version of the data directory if it is older than that of the binaries.
@@ -126,7 +134,9 @@ package struct ReplicaCreation: Sendable {
     private func runBaseBackup(
         from source: ServerAddress?, connectionString connection: String, environment: [String: String]
     ) async throws(ReplicaCreationError) -> String? {
-        let arguments = baseBackupArguments(connection)
+        var arguments = baseBackupArguments(connection)
+        if !arguments.contains("--no-estimate-size") { arguments.append("--progress") }
+        defer { progress?.end(.baseBackup) }
         var failure = ""
         for attempt in 1...2 {
             if attempt > 1 {
@@ -135,7 +145,12 @@ package struct ReplicaCreation: Sendable {
             }
             try await removeDataDirectory()
             for obstacle in await recordCloneStart(from: source, arguments) { logger.warning("\(obstacle)") }
-            let result = try await runTool(binaries.path(.baseBackup), arguments, environment)
+            progress?.begin(.baseBackup)
+            let result = try await runTool(binaries.path(.baseBackup), arguments, environment) { [progress] line in
+                guard let (done, total) = Self.progress(inLine: line) else { return false }
+                progress?.record(done, of: total)
+                return true
+            }
             switch result {
             case .success(let result) where result.isSuccess: return nil
             case .success(let result):
@@ -146,6 +161,13 @@ package struct ReplicaCreation: Sendable {
         }
         try await removeDataDirectory()
         return failure
+    }
+
+    /// Parses a line such as `  512/23456 kB (2%), 0/1 tablespace`. All translations begin with the two numbers.
+    static func progress(inLine line: String) -> (done: UInt64, total: UInt64)? {
+        let numbers = line.drop { $0 == " " }.prefix { $0.isNumber || $0 == "/" }.split(separator: "/")
+        guard numbers.count == 2, let done = UInt64(numbers[0]), let total = UInt64(numbers[1]) else { return nil }
+        return (done, total)
     }
 
     package func baseBackupArguments(_ connection: String) -> [String] {
@@ -213,11 +235,14 @@ package struct ReplicaCreation: Sendable {
     }
 
     private func runTool(
-        _ executable: String, _ arguments: [String], _ environment: [String: String]
+        _ executable: String, _ arguments: [String], _ environment: [String: String],
+        consumesErrorLine: (@Sendable (String) -> Bool)? = nil
     ) async throws(ReplicaCreationError) -> Result<ProgramResult, ProgramError> {
+        var run = ProgramRun(
+            binaries.commandPrefix + [executable] + arguments, environment: environment, output: binaries.defaultOutput)
+        run.consumesErrorLine = consumesErrorLine
         do throws(ProgramError) {
-            return .success(
-                try await binaries.run(executable, arguments, environment: environment, by: .distantFuture))
+            return .success(try await run.result(by: .distantFuture))
         } catch {
             if case .cancelled = error {
                 // A partial clone must not be mistaken for a valid cluster.

@@ -7,7 +7,7 @@ import SystemPackage
 
 /// This member's PostgreSQL server as configured. The value must be re-created after a configuration reload.
 package struct LocalServer: Sendable, Equatable {
-    var scope: String
+    package var scope: String
     package var name: MemberName
     package var settings: PostgresSettings
     /// The PostgreSQL version in `server_version_num` format. For a stopped server, this is the version of the

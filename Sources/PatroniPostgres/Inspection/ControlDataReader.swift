@@ -130,6 +130,7 @@ package struct ControlDataReader: Sendable {
     /// of an interrupted clone also count as empty.
     private static func classify(_ directory: FilePath) -> DirectoryContents {
         if IncompleteDataDirectory.isAbandoned(directory) { return .empty }
+        if DeltaRestoreTarget.isUnfinished(directory) { return .inaccessible("a backup is being restored into it") }
         if case .success(let data) = readBlocking(directory) { return .cluster(data) }
         do throws(FileError) {
             let file = directory.appending("global/pg_control")

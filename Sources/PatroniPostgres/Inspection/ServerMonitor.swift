@@ -28,6 +28,8 @@ final class ServerMonitor {
     private let rewinder: Rewinder
     private let archiver: ArchiveManager
     private let upgrade: any UpgradeStateReporting
+    private let rebuilder: any ReplicaRebuilding
+    private let rebuildProgress: RebuildTracker
     private let liveness: LivenessMonitor
     private let dataSize: DatabaseSizeCache
     private let snapshotWait: SnapshotWaitProbe
@@ -44,7 +46,8 @@ final class ServerMonitor {
     init(
         _ base: BaseComponents, apiReader: APIStatusReader, controller: PostmasterController,
         configuration: ConfigurationManager, restarts: PendingRestartTracker, promotion: PromotionManager,
-        slots: SlotManager, rewinder: Rewinder, archiver: ArchiveManager, upgrade: any UpgradeStateReporting
+        slots: SlotManager, rewinder: Rewinder, archiver: ArchiveManager, upgrade: any UpgradeStateReporting,
+        rebuilder: any ReplicaRebuilding
     ) {
         instance = base.instance
         tracker = base.tracker
@@ -59,6 +62,8 @@ final class ServerMonitor {
         self.rewinder = rewinder
         self.archiver = archiver
         self.upgrade = upgrade
+        self.rebuilder = rebuilder
+        rebuildProgress = base.rebuildProgress
         changeEvents = base.cycleTriggerStream
         liveness = LivenessMonitor(time: base.time)
         dataSize = DatabaseSizeCache(time: base.time)
@@ -96,6 +101,7 @@ final class ServerMonitor {
             }
         }
         archiver.archiveHistoryFilesIfNeeded(for: status.running)
+        rebuilder.fetchMissingWALIfNeeded(for: status)
         var observation = ServerObservation(
             directory: directory, status: status, slotLSNs: slots.slotLSNs,
             logicalSlotsToCopy: slots.logicalSlotsToCopy,
@@ -193,6 +199,7 @@ final class ServerMonitor {
         conditions.recoveryMinApplyDelay = await connections.statusInspector.applyDelay
         conditions.rewindObstacle = rewinder.rewindRetryReason
         conditions.failoverSlots = slots.failoverSlots
+        conditions.rebuild = rebuildProgress.progress
         return conditions
     }
 

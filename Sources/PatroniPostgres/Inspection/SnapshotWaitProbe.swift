@@ -25,9 +25,6 @@ final class SnapshotWaitProbe {
 
     /// Returns the status of such a replica, or nil if the server is in any other state.
     func observe(_ postmaster: Postmaster, by deadline: Moment) async -> RunningServer? {
-        // In these modes, a promotion must verify through SQL that the first commit will wait for a standby.
-        let cluster = instance.cluster
-        if cluster.isSynchronous, cluster.isSynchronousModeStrict || cluster.synchronousMode == .quorum { return nil }
         guard await postmaster.status(by: deadline) == .starting else { return nil }
         let isStreaming = await postmaster.children().contains { $0.isWALReceiver && $0.sentLSN != nil }
         if isStreaming, firstReceiver?.postmasterPID != postmaster.pid { firstReceiver = (postmaster.pid, time.now) }

@@ -22,6 +22,8 @@ struct ServerProcess: Sendable, Hashable {
     /// During a shutdown checkpoint or restartpoint, the title continues with `performing shutdown`.
     var isIdleCheckpointer: Bool { title.trimmed.hasSuffix(": checkpointer") }
 
+    var isCheckpointer: Bool { isIdleCheckpointer || !isClientBackend && title.contains(": checkpointer ") }
+
     /// Whether the process is a WAL sender.
     var isWALSender: Bool { title.contains("walsender ") }
 
@@ -79,6 +81,9 @@ extension Postmaster {
             isFrozen: isFrozen || server.contains(where: \.isSuspended),
             archivingFile: server.lazy.compactMap(\.fileBeingArchived).first)
         snapshot.hasOnlyIdleCheckpointer = children.filter { !$0.isLogger }.map(\.isIdleCheckpointer) == [true]
+        if let checkpointer = children.first(where: \.isCheckpointer) {
+            snapshot.checkpointerBytesWritten = await offPool { ProcessIO(of: checkpointer.pid)?.bytesWritten }
+        }
         return snapshot
     }
 

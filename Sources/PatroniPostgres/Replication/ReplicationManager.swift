@@ -18,8 +18,9 @@ struct ReplicationManager {
     private let time: any TimeSource
     private let log: Logger
     private let controller: PostmasterController
+    private let rebuilder: any ReplicaRebuilding
 
-    init(_ base: BaseComponents, controller: PostmasterController) {
+    init(_ base: BaseComponents, controller: PostmasterController, rebuilder: any ReplicaRebuilding) {
         instance = base.instance
         tracker = base.tracker
         connections = base.connections
@@ -28,6 +29,7 @@ struct ReplicationManager {
         time = base.time
         log = base.log
         self.controller = controller
+        self.rebuilder = rebuilder
     }
 
     /// Returns whether the replica needs a reload or a restart to follow `upstream`. Recovery settings that the agent
@@ -101,6 +103,12 @@ struct ReplicationManager {
             blocking: "synchronous replication", on: connections.statusInspector, by: deadline, log: log)
     }
 
+    func prewarm(_ replicas: [Member], by deadline: Moment) async {
+        guard let server = try? await instance.server() else { return }
+        await CachePrewarmer(server: server, primary: connections.maintenanceConnectionString, time: time, log: log)
+            .prewarm(replicas, by: deadline)
+    }
+
     // MARK: the WAL receiver
 
     /// A reload wakes the startup process, which otherwise waits for `wal_retrieve_retry_interval`.
@@ -146,10 +154,12 @@ struct ReplicationManager {
         let recovery = writer.recoverySettings(for: upstream, server)
         guard let connection = recovery.upstream else { return nil }
         let position = standby.position.rawValue
-        return await StreamProbe(
+        let obstacle = await StreamProbe(
             upstream: connection, slot: recovery.parameters["primary_slot_name"], timeline: timeline,
             startLSN: LSN(position - position % size)
         ).findStreamingObstacle(by: deadline, time: time)
+        // A cascading replica tries the leader first.
+        return upstream.member?.role == .primary ? obstacle.map(rebuilder.reinterpret) : obstacle
     }
 
     /// Moves the first responding upstream host of a standby cluster to the front of the host list, and returns whether

@@ -119,7 +119,7 @@ final class Rewinder {
             restarting PostgreSQL to discard the incomplete WAL record at \(record.lsn), which blocks \
             replication from the leader
             """)
-        do throws(JobFailure) { try await controller.stop(.fast, by: time.now + .seconds(60)) } catch {
+        do throws(JobFailure) { try await controller.stop(.fast, by: nil) } catch {
             return log.error("\(error)")
         }
         // Erase the record only if replay did not pass it between the status query and the shutdown.

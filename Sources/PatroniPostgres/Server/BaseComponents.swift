@@ -15,6 +15,7 @@ package struct BaseComponents {
     package let tracker: PostmasterTracker
     package let connections: ServerConnections
     package let writer: ConfigurationWriter
+    package let rebuildProgress: RebuildTracker
     let scripts: ScriptRunner
     let snapshotWait: SnapshotWaitProbe
     /// Kills the server if the agent cannot stop it in time.
@@ -35,6 +36,7 @@ package struct BaseComponents {
         fencer = guards?.fencer
         virtualIP = guards?.virtualIP
         (cycleTriggerStream, cycleTrigger) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
+        rebuildProgress = RebuildTracker(time: time) { [cycleTrigger] in cycleTrigger.yield() }
         scripts = ScriptRunner(
             scope: configuration.scope, configuration.postgres, time: time,
             logger: Logger(label: "\(logger.label).callback_executor"))

@@ -2,6 +2,7 @@
 // upgrades.
 
 import PatroniClusterModel
+import PatroniPorts
 
 /// Records the transactions that a member lost in a failover. The PostgreSQL components call it when they check for
 /// divergence, rewind, start or promote the server.
@@ -26,4 +27,16 @@ package protocol UpgradeStateReporting: Sendable {
     var dataDirectoryObstacle: String? { get }
     /// Whether a copy of the pre-upgrade data directory still has to be deleted.
     var hasOldClusterCopyToDelete: Bool { get }
+}
+
+/// Uses the backup repository for a replica. The methods have no effect if backups are not set up.
+@PostgresActor
+package protocol ReplicaRebuilding: Sendable {
+    /// Fills an empty or incomplete data directory from a backup, for a replica of `source`. Returns false if a base
+    /// backup has to be taken instead.
+    func restoreBackup(for server: LocalServer, source: ServerAddress) async throws(JobFailure) -> Bool
+    /// Fetches WAL in the background if the replica needs WAL that its upstream server has removed.
+    func fetchMissingWALIfNeeded(for status: ServerStatus)
+    /// Reports removed WAL as recoverable, unless the repository has failed to supply it.
+    func reinterpret(_ obstacle: StreamingFailure) -> StreamingFailure
 }

@@ -16,7 +16,8 @@ package struct LocalDatabase: Sendable {
     @PostgresActor
     package init(
         _ base: BaseComponents, lostWAL: some LostWALKeeping & LostWALRecording,
-        upgrader: some MajorUpgrading & UpgradeStateReporting, restorer: any ClusterRestoring
+        upgrader: some MajorUpgrading & UpgradeStateReporting, restorer: any ClusterRestoring,
+        rebuilder: any ReplicaRebuilding
     ) {
         let apiReader = APIStatusReader(base)
         let restarts = PendingRestartTracker(base)
@@ -33,12 +34,15 @@ package struct LocalDatabase: Sendable {
         let archiver = ArchiveManager(base)
         let monitor = ServerMonitor(
             base, apiReader: apiReader, controller: postmaster, configuration: configuration, restarts: restarts,
-            promotion: promotion, slots: slots, rewinder: rewinder, archiver: archiver, upgrade: upgrader)
+            promotion: promotion, slots: slots, rewinder: rewinder, archiver: archiver, upgrade: upgrader,
+            rebuilder: rebuilder)
         server = ManagedServer(
             monitor: monitor, postmaster: postmaster, configuration: configuration,
-            replication: ReplicationManager(base, controller: postmaster), synchronousCommit: synchronous, slots: slots,
+            replication: ReplicationManager(base, controller: postmaster, rebuilder: rebuilder),
+            synchronousCommit: synchronous, slots: slots,
             rewinder: rewinder,
-            bootstrapper: Bootstrapper(base, controller: postmaster, launcher: launcher, configuration: configuration),
+            bootstrapper: Bootstrapper(
+                base, controller: postmaster, launcher: launcher, configuration: configuration, rebuilder: rebuilder),
             archiver: archiver, lostWAL: lostWAL, upgrader: upgrader, restorer: restorer)
         callbacks = base.scripts
         self.base = base

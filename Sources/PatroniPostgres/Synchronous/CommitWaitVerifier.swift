@@ -18,12 +18,19 @@ struct CommitWaitVerifier {
     private static let attemptTimeout: Duration = .milliseconds(400)
     private static let checkpointerBusyFailure = JobFailure(
         "the checkpointer is busy and has not reloaded the configuration, so commits are not synchronous yet")
+    private static let emptyNamesFailure = JobFailure(
+        """
+        synchronous_standby_names is still empty after a reload. HINT: Check for an ALTER SYSTEM override and for \
+        errors in the configuration files.
+        """)
 
+    private let instance: LocalInstance
     private let tracker: PostmasterTracker
     private let connections: ServerConnections
     private let time: any TimeSource
 
     init(_ base: BaseComponents) {
+        instance = base.instance
         tracker = base.tracker
         connections = base.connections
         time = base.time
@@ -34,6 +41,9 @@ struct CommitWaitVerifier {
         let attemptDeadline = min(deadline, time.now + Self.attemptTimeout)
         let sql = "SELECT pg_catalog.pg_is_in_recovery() AS is_standby"
         guard let row = try? await connections.statusInspector.query(sql, by: deadline).first else {
+            if let postmaster = tracker.runningPostmaster, await postmaster.status(by: deadline) == .starting {
+                return try await verifyCheckpointerHasReloaded(withoutSessionOn: postmaster, by: deadline)
+            }
             throw JobFailure("could not query PostgreSQL to verify that commits are synchronous")
         }
         if row.bool("is_standby") { return try await verifyCheckpointerHasReloaded(by: deadline) }
@@ -91,16 +101,40 @@ struct CommitWaitVerifier {
         guard let shown = await synchronousStandbyNamesInNewSession(by: deadline) else {
             throw JobFailure("could not connect to PostgreSQL to verify that commits are synchronous")
         }
-        guard !shown.isEmpty else {
-            throw JobFailure(
-                """
-                synchronous_standby_names is still empty after a reload. HINT: Check for an ALTER SYSTEM override and \
-                for errors in the configuration files.
-                """
-            )
-        }
+        guard !shown.isEmpty else { throw Self.emptyNamesFailure }
         await time.sleep(until: time.now + .milliseconds(200))
         guard await checkpointerIdleEvent(by: deadline) == before else { throw Self.checkpointerBusyFailure }
+    }
+
+    /// Verifies the same on a replica that accepts no connections yet. Between two moments at which the checkpointer
+    /// sleeps, it must have read as many bytes as the configuration file has. It reads no other file of that size, and
+    /// updates the flag before it sleeps again.
+    private func verifyCheckpointerHasReloaded(withoutSessionOn postmaster: Postmaster, by deadline: Moment)
+        async throws(JobFailure)
+    {
+        let files = try await instance.server().files
+        let reader = OfflineSettingsReader(files: files, binaries: instance.binaries)
+        guard await reader.value("synchronous_standby_names", by: deadline)?.isEmpty == false else {
+            throw Self.emptyNamesFailure
+        }
+        guard let pid = await postmaster.children().first(where: \.isCheckpointer)?.pid,
+            let size = await offPool({ try? FileReading.bytes(files.mainConfigurationFile, limit: .max >> 1).count })
+        else { throw Self.checkpointerBusyFailure }
+        var before: UInt64?
+        while time.now < deadline {
+            let bytesRead = await offPool { () -> UInt64? in
+                let counters = ProcessIO(of: pid)
+                return ProcessTable.entry(pid)?.state == "S" && ProcessIO(of: pid) == counters
+                    ? counters?.bytesRead : nil
+            }
+            if let before, let bytesRead, bytesRead >= before + UInt64(size) { return }
+            if before == nil, let bytesRead {
+                before = bytesRead
+                try tracker.reload()
+            }
+            await time.sleep(until: time.now + .milliseconds(10))
+        }
+        throw Self.checkpointerBusyFailure
     }
 
     /// Returns `synchronous_standby_names` as a new session sees it, or nil if PostgreSQL does not respond.

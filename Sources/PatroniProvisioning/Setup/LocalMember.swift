@@ -104,7 +104,7 @@ struct LocalMember: Sendable {
                 }
                 if MemberState(rawValue: state) == .creatingReplica, !isCopying {
                     isCopying = true
-                    report("taking a base backup")
+                    report("copying the database")
                 }
             }
             await time.sleep(until: time.now + .milliseconds(300))
@@ -122,7 +122,7 @@ struct LocalMember: Sendable {
         do throws(HTTPFailure) {
             response = try await client.send(
                 .post, to: leader, "switchover", body: ["leader": .string(leader.name.text)],
-                by: time.now + .seconds(120)
+                by: time.now + .seconds(600)
             )
         } catch { throw NodeError("could not switch over before leaving: the local agent is not responding: \(error)") }
         guard response.isSuccess else {

@@ -43,7 +43,7 @@ struct SetupProcedure {
                 lines.append("restore stanza \"\(source.stanza)\" from \"\(source.repository)\" into \"\(data)\"")
             } else {
                 let runsInitdb = node.role == .initialDatabaseNode && !plan.createsStandbyCluster
-                lines.append(runsInitdb ? "run initdb in \"\(data)\"" : "take a base backup into \"\(data)\"")
+                lines.append(runsInitdb ? "run initdb in \"\(data)\"" : "copy the database into \"\(data)\"")
             }
         }
         if node.role != .witness { lines.append("write \"\(layout.configurationFile)\" and start patroni.service") }

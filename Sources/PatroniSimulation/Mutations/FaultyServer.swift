@@ -157,6 +157,7 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
         try await inner.follow(upstream, restart: restart)
     }
     func resumeReplay(by deadline: Moment) async { await inner.resumeReplay(by: deadline) }
+    func prewarm(_ replicas: [Member], by deadline: Moment) async { await inner.prewarm(replicas, by: deadline) }
     func terminateSessionsBlockingReplay(by deadline: Moment) async {
         await inner.terminateSessionsBlockingReplay(by: deadline)
     }

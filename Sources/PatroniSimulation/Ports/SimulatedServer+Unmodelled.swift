@@ -14,8 +14,10 @@ extension SimulatedServer {
     func setStandbyLeader(_ isStandbyLeader: Bool) async {}
     func hasRunningProcesses() async -> Bool { false }
     func resumeReplay(by deadline: Moment) async {}
+    func prewarm(_ replicas: [Member], by deadline: Moment) async {}
     func terminateSessionsBlockingReplay(by deadline: Moment) async {}
     func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamingFailure? { nil }
+    func invalidateDataDirectory() async throws(JobFailure) { try await removeDataDirectory() }
     func cloneByBaseBackup(of leader: Member) async throws(JobFailure) { try await clone(from: leader) }
     func canCloneWithoutLeader() async -> Bool { false }
     func copySlots(

@@ -1,0 +1,109 @@
+// Rebuilds a real replica from the backup repository, and prewarms it before a switchover.
+
+import PatroniSupport
+import Testing
+
+extension IntegrationTests {
+    @Suite("Rebuilding a replica from the repository") struct RebuildFromRepository {
+        private static let checksum = "SELECT (SELECT sum(hashtext(v)) FROM unchanged), (SELECT count(*) FROM changed)"
+
+        private static var options: ClusterOptions {
+            var options = ClusterOptions()
+            options.dynamicPostgres = [
+                "use_slots: false", "prewarm_timeout: 60",
+                "parameters: {wal_keep_size: 16MB, min_wal_size: 32MB, archive_mode: 'on'}",
+            ]
+            return options
+        }
+
+        /// Makes the primary archive and remove the current WAL segment, and returns its name.
+        @discardableResult
+        private func removeWAL(on primary: TestMember) async throws -> String {
+            let segment = try await primary.sql("SELECT pg_walfile_name(pg_create_restore_point('a'))")
+            try await eventually("\(segment) is removed", within: .seconds(120)) {
+                for sql in ["INSERT INTO changed VALUES (1)", "SELECT pg_switch_wal()", "CHECKPOINT"] {
+                    try await primary.sql(sql)
+                }
+                return try await Shell.run("test -e \(primary.dataDirectory)/pg_wal/\(segment)").succeeded ? nil : true
+            }
+            return segment
+        }
+
+        private func expectSameData(on replica: TestMember, as primary: TestMember) async throws {
+            let expected = try await primary.sql(Self.checksum)
+            try await eventually("\(replica.name) has all rows", within: .seconds(120)) {
+                try await replica.sql(Self.checksum) == expected ? true : nil
+            }
+        }
+
+        @Test func `the cheapest method that works is used, and an interrupted restore resumes`() async throws {
+            let ours = try await Lab.shared.value.ours
+            try await TestCluster.with(.embedded, members: [ours, ours], options: Self.options) { cluster in
+                let primary = try await cluster.waitForLeader()
+                let replica = try #require(try await cluster.replicas().first)
+                let (repository, data) = ("\(primary.folder)/repository", replica.dataDirectory)
+                try await primary.sql(
+                    """
+                    CREATE TABLE unchanged AS SELECT md5(n::text) v FROM generate_series(1, 20000) n;
+                    CREATE TABLE damaged AS TABLE unchanged; CREATE TABLE changed (n int); CREATE EXTENSION pg_prewarm
+                    """)
+                let setup = try await primary.control("backup setup --force --repo \(repository)")
+                try #require(setup.succeeded, "\(setup)")
+                let reinit = "reinit batman \(replica.name) --force --wait"
+
+                // Only WAL is missing.
+                try await replica.stop()
+                try await removeWAL(on: primary)
+                try replica.start()
+                try await expectSameData(on: replica, as: primary)
+                try await cluster.waitForStreaming(replica)
+
+                // The restore repairs a file, and does not bring back the configuration from the time of the backup.
+                let damaged = "\(data)/" + (try await primary.sql("SELECT pg_relation_filepath('damaged')"))
+                try await Shell.check("dd if=/dev/zero of=\(damaged) bs=100 count=1 conv=notrunc")
+                try await primary.sql("ALTER SYSTEM SET work_mem = '77MB'")
+                try #require(try await replica.control(reinit).succeeded)
+                try await expectSameData(on: replica, as: primary)
+                #expect(
+                    try await replica.sql("SELECT count(*), current_setting('work_mem') FROM damaged") == "20000|77MB")
+
+                // The agent is killed while it waits for a segment that the restored backup requires.
+                let unchanged = "\(data)/" + (try await primary.sql("SELECT pg_relation_filepath('unchanged')"))
+                let wal = "\(repository)/archive/*/*-1/0000000*00000000"
+                try await Shell.check("ln \(unchanged) \(replica.folder)/link; chmod 0 \(wal)/*.zst")
+                try #require(try await replica.control("reinit batman \(replica.name) --force").succeeded)
+                try await eventually("the progress is shown", within: .seconds(60)) {
+                    try await primary.control("list").output.contains("restoring a backup, 100%") ? true : nil
+                }
+                try await replica.killAgent()
+                try await Shell.check("chmod 640 \(wal)/*.zst")
+                try replica.start()
+                try await expectSameData(on: replica, as: primary)
+                try await cluster.waitForStreaming(replica)
+                #expect(try await Shell.run("test \(unchanged) -ef \(replica.folder)/link").succeeded)
+
+                // After a gap in the archive, only a base backup works.
+                try await replica.stop()
+                try await Shell.check("rm \(wal)/\(try await removeWAL(on: primary))-*")
+                try replica.start()
+                try await eventually("the gap is reported", within: .seconds(60)) {
+                    try await primary.control("why").output.contains("is not in the backup repository") ? true : nil
+                }
+                try #require(try await replica.control(reinit).succeeded)
+                try await expectSameData(on: replica, as: primary)
+                try await cluster.waitForStreaming(replica)
+
+                try await expectPrewarming(of: replica, by: primary)
+            }
+        }
+
+        private func expectPrewarming(of replica: TestMember, by primary: TestMember) async throws {
+            try await primary.sql("CREATE EXTENSION pg_buffercache; SELECT pg_prewarm('damaged')")
+            let cached = "SELECT count(*) FROM pg_buffercache WHERE relfilenode = pg_relation_filenode('damaged')"
+            try await eventually("the extension is replicated") { try await replica.sql(cached) == "0" ? true : nil }
+            let expected = try await primary.sql(cached)
+            try #require(try await primary.control("switchover --force").succeeded)
+            #expect(try await replica.sql(cached) == expected)
+        }
+    }
+}
