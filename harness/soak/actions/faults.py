@@ -87,7 +87,21 @@ def partition(context: Context) -> None:
     node = context.affect(context.node)
     others = [other for other in context.cluster.nodes if other is not node]
     groups: list[Sequence[Host]] = [context.cluster.etcd.hosts, others, [context.random.choice(others)]]
-    hosts = context.random.choice(groups)
+    _separate(context, node, context.random.choice(groups))
+
+
+@action(FAULT, weight=0)
+def partition_from_dcs(context: Context) -> None:
+    _separate(context, context.affect(context.node), context.cluster.etcd.hosts)
+
+
+@action(FAULT, weight=0)
+def partition_from_members(context: Context) -> None:
+    node = context.affect(context.node)
+    _separate(context, node, [other for other in context.cluster.nodes if other is not node])
+
+
+def _separate(context: Context, node: Host, hosts: Sequence[Host]) -> None:
     context.span.outcome = 'from ' + ', '.join(host.name for host in hosts)
     with node.isolated([host.address for host in hosts]):
         context.wait()
@@ -131,6 +145,22 @@ def lose_disk(context: Context) -> None:
         node.kill()
         node.erase_disk()
         context.wait()
+
+
+@action(FAULT, weight=0, requires=lambda setup: setup.has_backups and not setup.has_consumer)
+def lose_wal(context: Context) -> None:
+    """Make the primary remove WAL that a stopped replica needs. The replica must get it from the repository."""
+    node, primary = context.affect(context.replica), context.cluster.primary
+    with node.kept_down:
+        node.kill()
+        context.wait()
+        statements = ["SELECT pg_logical_emit_message(false, 'soak', ''), pg_switch_wal()"] * 40 + [
+            'SELECT pg_replication_slot_advance(slot_name, pg_current_wal_lsn()) FROM pg_replication_slots WHERE NOT active',
+            'SELECT pg_sleep(5)',
+            'CHECKPOINT',
+        ]
+        if not primary or any(primary.query(sql) is None for sql in statements):
+            raise Skipped('the primary does not respond')
 
 
 @action(FAULT, weight=0.7)

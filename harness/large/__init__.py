@@ -1,0 +1,1 @@
+"""Compares patroni-swift with Patroni on a large database under write load."""
