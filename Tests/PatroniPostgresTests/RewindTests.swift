@@ -30,6 +30,11 @@ import Testing
                 try await new.value("SELECT pg_last_wal_receive_lsn() > '\(shutdown.location)'") == "t"
             }
             try await new.promote()
+            // A restartpoint that spans the promotion can recycle an old file under the name of the last segment.
+            let name = WALRange(start: shutdown.location, count: 0).segmentFileName(
+                on: Timeline(1), segmentSize: 16 << 20)
+            try AtomicFile.write(new.server.files.walDirectory.appending(name), repeatElement(1, count: 16 << 20))
+            new.takeOwnership(of: ["pg_wal/\(name)"])
             #expect(
                 await old.rewind.checkDivergence(
                     try await position(of: old), against: ServerAddress(new.endpoint), by: soon())

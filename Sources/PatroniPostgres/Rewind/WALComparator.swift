@@ -36,6 +36,15 @@ struct WALRange: Sendable, Hashable {
     }
 
     func offsetInSegment(segmentSize: UInt64) -> Int { Int(start.rawValue % segmentSize) }
+
+    /// The position of `xlp_pageaddr` in a segment file.
+    static let addressField = (offset: 8, count: 8)
+
+    /// Returns whether a file with this `xlp_pageaddr` holds the range's segment. PostgreSQL can recycle an old file
+    /// under the name of a timeline's last segment, which a promotion has renamed.
+    func isInFile(withAddress bytes: [UInt8]?, segmentSize: UInt64) -> Bool {
+        bytes == withUnsafeBytes(of: start.rawValue - start.rawValue % segmentSize, Array.init)
+    }
 }
 
 /// Compares WAL through a connection to the leader. The user needs the same file-reading privileges as pg_rewind.
@@ -80,8 +89,11 @@ struct WALComparator {
     ) async -> [UInt8]? {
         for timeline in timelines {
             let path = walDirectory.appending(range.segmentFileName(on: timeline, segmentSize: segment))
-            let read = await offPool(by: deadline) {
-                try? FileReading.readRange(
+            let read = await offPool(by: deadline) { () -> [UInt8]? in
+                let field = WALRange.addressField
+                let address = try? FileReading.readRange(of: path, from: field.offset, count: field.count)
+                guard range.isInFile(withAddress: address, segmentSize: segment) else { return nil }
+                return try? FileReading.readRange(
                     of: path, from: range.offsetInSegment(segmentSize: segment), count: range.count)
             }
             if let bytes = read ?? nil, bytes.count == range.count { return bytes }
@@ -94,16 +106,16 @@ struct WALComparator {
         _ range: WALRange, _ timelines: [Timeline], _ segment: UInt64, by deadline: Moment
     ) async throws(SQLError) -> [UInt8]? {
         for timeline in timelines {
-            let rows = try await leader.query(
-                Self.readFileQuery,
-                [
-                    "pg_wal/" + range.segmentFileName(on: timeline, segmentSize: segment),
-                    "\(range.offsetInSegment(segmentSize: segment))",
-                    "\(range.count)",
-                ], by: deadline)
-            if let found = rows.first?.hexDecodedBytes("bytes"), found.count == range.count { return found }
+            let path = "pg_wal/" + range.segmentFileName(on: timeline, segmentSize: segment)
+            func read(from offset: Int, count: Int) async throws(SQLError) -> [UInt8]? {
+                try await leader.query(Self.readFileQuery, [path, "\(offset)", "\(count)"], by: deadline).first?
+                    .hexDecodedBytes("bytes")
+            }
+            let address = try await read(from: WALRange.addressField.offset, count: WALRange.addressField.count)
+            guard range.isInFile(withAddress: address, segmentSize: segment) else { continue }
+            let found = try await read(from: range.offsetInSegment(segmentSize: segment), count: range.count)
+            if found?.count == range.count { return found }
         }
         return nil
     }
-
 }
