@@ -10,7 +10,7 @@ extension IntegrationTests {
         private static var options: ClusterOptions {
             var options = ClusterOptions()
             options.dynamicPostgres = [
-                "use_slots: false", "prewarm_timeout: 60",
+                "use_slots: false", "use_pg_rewind: true", "prewarm_timeout: 60",
                 "parameters: {wal_keep_size: 16MB, min_wal_size: 32MB, archive_mode: 'on'}",
             ]
             return options
@@ -94,7 +94,27 @@ extension IntegrationTests {
                 try await cluster.waitForStreaming(replica)
 
                 try await expectPrewarming(of: replica, by: primary)
+                try await expectFetchAfterRewind(of: replica, from: primary, in: cluster)
             }
+        }
+
+        /// A rewound member accepts no connections until it has replayed the WAL that the new primary has removed.
+        /// That includes the segment in which the timelines diverge, of which the member has its own version.
+        private func expectFetchAfterRewind(of former: TestMember, from next: TestMember, in cluster: TestCluster)
+            async throws
+        {
+            try await cluster.waitForStreaming(next)
+            try await next.stop()
+            try await former.sql("INSERT INTO changed VALUES (2)")
+            try await former.stop()
+            try next.start()
+            try await eventually("\(next.name) is promoted", within: .seconds(60)) {
+                _ = try await next.control("failover batman --force --candidate \(next.name)")
+                return try await next.sql("SELECT pg_is_in_recovery()") == "f" ? true : nil
+            }
+            for _ in 1...2 { try await removeWAL(on: next) }
+            try former.start()
+            try await expectSameData(on: former, as: next)
         }
 
         private func expectPrewarming(of replica: TestMember, by primary: TestMember) async throws {

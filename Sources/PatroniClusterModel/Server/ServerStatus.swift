@@ -28,6 +28,9 @@ package struct ControlData: Sendable, Hashable, Codable {
     package var minimumRecoveryTimeline: Timeline?
     /// Whether pg_rewind can work, because `wal_log_hints` or data checksums are enabled.
     package var allowsRewind: Bool
+    /// Whether the recovery from a base backup or a rewind has started, but has not reached consistency. It is not
+    /// encoded.
+    package var isRecoveringBackup = false
 
     private enum CodingKeys: String, CodingKey {
         case systemIdentifier, state, timeline, checkpoint, minimumRecoveryEnd, minimumRecoveryTimeline, allowsRewind

@@ -25,6 +25,7 @@ enum ControlFile {
     private struct Layout {
         var minimumRecoveryEnd = 136
         var minimumRecoveryTimeline: Int { minimumRecoveryEnd + 8 }
+        var backupStart: Int { minimumRecoveryEnd + 16 }
         var walLogHints = 176
         var dataChecksums = 252
         /// The offset of the CRC, which covers all preceding bytes.
@@ -61,15 +62,16 @@ enum ControlFile {
         func timeline(_ offset: Int) -> Timeline? {
             Timeline(number: Int64(littleEndianInteger(in: bytes, offset: offset, byteCount: 4)))
         }
-        return .success(
-            ControlData(
+        var control = ControlData(
                 systemIdentifier: identifier, state: states[state], timeline: timeline(Offset.checkpointTimeline),
                 checkpoint: LSN(littleEndianInteger(in: bytes, offset: Offset.checkpoint, byteCount: 8)),
                 minimumRecoveryEnd: LSN(
                     littleEndianInteger(in: bytes, offset: layout.minimumRecoveryEnd, byteCount: 8)),
                 minimumRecoveryTimeline: timeline(layout.minimumRecoveryTimeline),
                 allowsRewind: bytes[layout.walLogHints] != 0
-                    || littleEndianInteger(in: bytes, offset: layout.dataChecksums, byteCount: 4) != 0))
+                    || littleEndianInteger(in: bytes, offset: layout.dataChecksums, byteCount: 4) != 0)
+        control.isRecoveringBackup = littleEndianInteger(in: bytes, offset: layout.backupStart, byteCount: 8) != 0
+        return .success(control)
     }
 
     private static func littleEndianInteger(in bytes: [UInt8], offset: Int, byteCount count: Int) -> UInt64 {

@@ -33,7 +33,9 @@ package struct StalledReplica: Sendable {
         let current = rows?.first?.lsn("replayed")
         let directory = base.instance.settings.dataDirectory
         let backupStart = current == nil ? await offPool { Self.backupStart(in: directory) } : nil
-        guard let replayed = current ?? backupStart ?? control.minimumRecoveryEnd, replayed > .zero,
+        // pg_rewind sets the minimum recovery point to the source's position, which is ahead of the local WAL.
+        let recorded = control.isRecoveringBackup ? control.checkpoint : control.minimumRecoveryEnd
+        guard let replayed = current ?? backupStart ?? recorded, replayed > .zero,
             !postmaster.hasExited
         else { return nil }
         (self.postmaster, self.upstream, systemIdentifier) = (postmaster, upstream, control.systemIdentifier)

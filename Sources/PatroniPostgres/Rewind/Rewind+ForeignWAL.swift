@@ -1,4 +1,4 @@
-// Removes WAL that a stopped server received but must not replay, because it is not part of the leader's history.
+// Removes WAL that a stopped server has but must not replay, because it is not part of the leader's history.
 
 import Logging
 import PatroniClusterModel
@@ -30,6 +30,31 @@ extension Rewind {
             return await removeWALFiles(after: local.timeline, in: wal)
         }
         if pieces == nil { await removeWALFiles(after: local.timeline, in: wal) }
+    }
+
+    /// Prevents a rewound server from replaying its diverged WAL again.
+    ///
+    /// pg_rewind keeps the local segment that contains `fork`. If the source has already removed its own version,
+    /// PostgreSQL falls back to the local one, and replays it to its end. This method creates the source's version as a
+    /// promotion does, from the WAL before `fork`. The recovery then waits there for the rest.
+    func hideDivergedWAL(after fork: DivergencePoint) async {
+        let wal = server.files.walDirectory
+        do throws(FileError) {
+            try await changeFileUnlessJobCancelled(wal) { () throws(FileError) in
+                guard let (newest, history) = HistoryFile.newest(in: wal),
+                    let local = try? WALDirectory(wal, timelines: fork.localTimelines)
+                else { return }
+                let segment = local.segment(of: fork.lsn)
+                let owner = history.withoutUnreachedTimelines.rows.first { segment < local.segment(of: $0.switchpoint) }
+                let name = WALRange(start: fork.lsn, count: 0)
+                    .segmentFileName(on: owner?.timeline ?? newest, segmentSize: local.segmentSize)
+                guard !FileReading.exists(wal.appending(name)), let kept = local.fileName(of: segment) else { return }
+                let count = Int(fork.lsn.rawValue % local.segmentSize)
+                var bytes = try FileReading.readRange(of: wal.appending(kept), from: 0, count: count)
+                bytes += repeatElement(0, count: Int(local.segmentSize) - bytes.count)
+                try AtomicFile.write(wal.appending(name), bytes, mode: GroupAccess.fileMode(in: wal))
+            }
+        } catch { logger.error("could not exclude the diverged WAL from the recovery: \(error)") }
     }
 
     private func removeWALFiles(after timeline: Timeline, in wal: FilePath) async {

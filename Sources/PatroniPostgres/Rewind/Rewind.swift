@@ -253,6 +253,7 @@ package struct Rewind: Sendable {
         do throws(SQLError) { timeline = try await currentTimeline(of: leader) } catch {
             return .postponed("could not query the leader: \(error)")
         }
+        let divergence = await findDivergencePoint(from: leader, by: queryDeadline)
         let run: Result<ProgramResult, ProgramError>
         switch await runPgRewindOnIsolatedTablespaces(from: connection, on: timeline, by: deadline) {
         case .ran(let result): run = result
@@ -266,6 +267,7 @@ package struct Rewind: Sendable {
                 if Self.reportsSameTimeline(result.output + result.errorOutput) {
                     return await sameTimelineOutcome(for: leader)
                 }
+                if case .diverged(let fork) = divergence { await hideDivergedWAL(after: fork) }
                 await writeWALRecordOnSource(connection)
                 return .rewound
             }
