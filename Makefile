@@ -10,7 +10,7 @@ TEST = $(SWIFT) test --skip-build --disable-xctest --enable-swift-testing
 SOURCES = Package.swift Sources Tests
 # Whole clusters in two rows that take about as long.
 ROW = IntegrationTests/(BadInput|BadObjects|BesideRealPatroni|InKubernetes|InThePod|WhenTheAPIServerFails)
-SHORT_ROW = IntegrationTests/(AcrossSites|BackupsAcross|ChangingOver|MissedUpstream|QuorumCluster|RestoreUnder|RollingRestart|SwitchoverTo)
+SHORT_ROW = IntegrationTests/(AcrossSites|BackupsAcross|ChangingOver|MissedUpstream|ProblemsOf|QuorumCluster|RebuildFrom|RestoreUnder|RollingRestart|SwitchoverTo|WhenTheStore|WhenThings)
 CLUSTERS = '--filter $(ROW)' '--filter $(SHORT_ROW)' '--filter IntegrationTests --skip $(ROW) --skip $(SHORT_ROW)'
 STATIC = -c release --static-swift-stdlib --scratch-path .build-release -Xlinker -s
 
@@ -75,8 +75,8 @@ test: install-dependencies test-lab build-tests ## all tests: rules, rooms, real
 	@scripts/install-consul
 	@scripts/install-zookeeper
 	@scripts/install-postgres 17 $${FOLDER:-/var/tmp/postgres-versions}/17 > /dev/null || echo "the major upgrade test will fail"
-	scripts/side-by-side $(CLUSTERS) '--filter PatroniDCSTests|IsolatedRecoveryTests' \
-	    '--skip IntegrationTests --skip PatroniPostgresTests --skip PatroniDCSTests --skip PatroniControlTests $(SKIPPED)' \
+	scripts/side-by-side $(CLUSTERS) '--filter PatroniDCSTests' \
+	    '--skip IntegrationTests --skip PatroniPostgresTests.(?!IsolatedRecovery) --skip PatroniDCSTests --skip PatroniControlTests $(SKIPPED)' \
 	    '--filter PatroniControlTests|PatroniPostgresTests --skip IsolatedRecoveryTests'
 
 test-lab: install-dependencies ## the tests of harness/lab, with real etcd and PostgreSQL

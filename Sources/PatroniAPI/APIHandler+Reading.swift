@@ -40,25 +40,42 @@ extension APIHandler {
     func metrics(_ request: ServerRequest) async -> ServerResponse {
         let rendered = await renderedStatus(for: request)
         let isPrimary = ServerSummary(rendered.snapshot, now: time.now).role == .primary
+        // Every member could assess the cluster. One is enough, and a replica's assessment would run a test write.
+        let assessesCluster = rendered.snapshot.isLeader(at: time.now) || rendered.snapshot.cluster?.leader == nil
+        async let problems = assessesCluster ? problemMonitor.problems(within: .milliseconds(500)) : nil
+        async let health = backend.checkHealth()
         let report = isPrimary ? await writeProbeCache.recentReport(.readOnlyCheck) : nil
         let maintenance = await EtcdReport.readMetrics(scope: rendered.snapshot.scope)
         let backup = Metrics.text(await backups?.report(), of: rendered.snapshot)
         let virtualIP = Metrics.text(
             await VirtualIPReport.read(rendered.snapshot.virtualIP, time: time), of: rendered.snapshot)
+        let findings = await Metrics.text(problems: problems ?? [], volumes: health.volumes, of: rendered.snapshot)
         return .page(
             200, "text/plain",
-            rendered.body(.metrics, at: time.now, writes: report) + maintenance + (backup + virtualIP).utf8)
+            rendered.body(.metrics, at: time.now, writes: report) + maintenance + (backup + virtualIP + findings).utf8)
     }
 
     func whyPage(_ request: ServerRequest) async -> ServerResponse {
-        let etcd = await EtcdReport.read(
-            scope: publishedStatus.current.scope, by: publishedStatus.current.name, time: time)
-        let page = WhyPage(
-            snapshot: publishedStatus.current, flightLog: await backend.flightLog(), now: time.wallTime,
-            etcdReport: etcd, virtualIP: await VirtualIPReport.read(publishedStatus.current.virtualIP, time: time),
-            backup: await backups?.report())
+        let page = await currentWhyPage()
         guard request.prefersPlainText else { return .json(200, .object(page.json)) }
         return .page(200, "text/plain; charset=utf-8", Array(page.text(zone: LocalTimeZone.offset).utf8))
+    }
+
+    private func currentWhyPage() async -> WhyPage {
+        let health = await backend.checkHealth()
+        return await WhyPage(
+            of: publishedStatus.current, backend: backend, backups: backups, health: health, time: time)
+    }
+
+    func problemsPage(_ request: ServerRequest) async -> ServerResponse {
+        .json(200, ["problems": .array(await problemMonitor.problems().map(\.json))])
+    }
+
+    func reportPage(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
+        guard let reportCollector else { throw .errorPage(501) }
+        let status = StatusPage.json(await renderedStatus(for: request).snapshot, now: time.now)
+        let pages: JSONObject = ["status.json": .object(status), "why.json": .object(await currentWhyPage().json)]
+        return .json(200, ["files": .object(await reportCollector.files(including: pages))])
     }
 
     func probeWrites(_ request: ServerRequest) async -> ServerResponse {

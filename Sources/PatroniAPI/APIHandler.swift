@@ -19,13 +19,16 @@ final class APIHandler: RequestHandler {
     let log: Logger
     let writeProbeCache: WriteProbeCache
     let dashboard: Dashboard
+    let problemMonitor: ProblemMonitor
+    let reportCollector: (any MemberReportCollecting)?
     let restartLock = Mutex(RestartLock())
     private let liveStatus: LiveStatusCache
     private let accessControl: Mutex<AccessControl>
 
     init(
         publishedStatus: StatusHolder, backend: any APIBackend, settings: RestAPISettings, log: Logger,
-        time: any TimeSource, backups: (any BackupControl)? = nil, restoreVerifier: (any RestoreVerifying)? = nil
+        time: any TimeSource, backups: (any BackupControl)? = nil, restoreVerifier: (any RestoreVerifying)? = nil,
+        reportCollector: (any MemberReportCollecting)? = nil
     ) {
         self.publishedStatus = publishedStatus
         self.backend = backend
@@ -36,6 +39,9 @@ final class APIHandler: RequestHandler {
         liveStatus = LiveStatusCache(publishedStatus, backend, time: time)
         writeProbeCache = WriteProbeCache(backend, time: time)
         dashboard = Dashboard(publishedStatus, liveStatus, writeProbeCache, backend, time: time, backups: backups)
+        problemMonitor = ProblemMonitor(
+            publishedStatus, liveStatus, writeProbeCache, backend, backups: backups, time: time)
+        self.reportCollector = reportCollector
         accessControl = Mutex(AccessControl(settings, time: time))
     }
 

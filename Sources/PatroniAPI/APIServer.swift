@@ -1,7 +1,9 @@
 // Starts, reconfigures and stops the REST API for the agent.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
+import PatroniDiagnostics
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
@@ -18,11 +20,11 @@ package final class APIServer: ReconfigurableRESTAPI {
     package init(
         status: StatusHolder, backend: any APIBackend, settings: RestAPISettings, log: Logger,
         time: any TimeSource = SystemClock(), backups: (any BackupControl)? = nil,
-        restoreVerifier: (any RestoreVerifying)? = nil
+        restoreVerifier: (any RestoreVerifying)? = nil, reportCollector: (any MemberReportCollecting)? = nil
     ) {
         handler = APIHandler(
             publishedStatus: status, backend: backend, settings: settings, log: log, time: time, backups: backups,
-            restoreVerifier: restoreVerifier)
+            restoreVerifier: restoreVerifier, reportCollector: reportCollector)
         server = HTTPServer(handler: handler, log: log, time: time)
         version = status.current.patroniVersion
         self.log = log
@@ -43,6 +45,27 @@ package final class APIServer: ReconfigurableRESTAPI {
     package func reconfigure(_ settings: RestAPISettings) async -> String? {
         do throws(ServerFailure) { try await apply(settings) } catch { return "\(error)" }
         return nil
+    }
+
+    /// Sends notifications about problems while this member is the leader, until the task is cancelled. The cluster is
+    /// assessed only while `isEnabled` returns true.
+    package func sendProblemNotifications(to notifier: any Notifier, if isEnabled: () async -> Bool) async {
+        var events = ProblemEventMonitor()
+        while !Task.isCancelled {
+            await handler.time.sleep(until: handler.time.now + handler.publishedStatus.current.settings.ttl / 2)
+            let snapshot = handler.publishedStatus.current
+            guard snapshot.isLeader(at: handler.time.now), await isEnabled() else {
+                events = ProblemEventMonitor()
+                continue
+            }
+            if snapshot.settings.isPaused || Task.isCancelled { continue }
+            let (problems, delay) = (
+                await handler.problemMonitor.problems(), ClusterEventMonitor.reportDelay(snapshot.settings)
+            )
+            for notification in events.check(problems, leader: snapshot.name, delay: delay, at: handler.time.now) {
+                notifier.send(notification)
+            }
+        }
     }
 
     /// The listening port, which is useful if the configured port is 0.

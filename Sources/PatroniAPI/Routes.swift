@@ -69,6 +69,9 @@ struct Route: Sendable {
 
         // The following routes do not exist in Patroni.
         Route("GET", "why", .anybody, .asynchronous(APIHandler.whyPage)),
+        Route("GET", "problems", .anybody, .asynchronous(APIHandler.problemsPage)),
+        // This route is protected because it returns logs and the local configuration.
+        Route("GET", "report", .authorizedClients, .asynchronous(APIHandler.reportPage)),
         Route("GET", "dashboard", .anybody, .asynchronous(APIHandler.showDashboard)),
         // Reports whether PostgreSQL accepts writes. PostgreSQL is probed at most every few seconds, regardless of the
         // number of clients.

@@ -232,6 +232,8 @@ package struct PostgresSettings: Sendable, Equatable {
     package var startTimeout: Duration = .seconds(60)
     /// How long the candidates of a switchover can load the primary's cached blocks. Zero disables that.
     package var prewarmTimeout = Duration.zero
+    /// The bytes to reserve on the WAL volume.
+    package var walReserveSize: Int64 = 0
     package var callbacks: [String: String] = [:]
     /// Ways to create a replica, tried in this order.
     package var replicaCreationMethods: [String] = ["basebackup"]

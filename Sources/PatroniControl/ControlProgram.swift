@@ -16,6 +16,10 @@ package enum ControlProgram {
         FilePath(path ?? "").fileName.hasPrefix("patronictl")
     }
 
+    package static var commandNames: [String] {
+        Patronictl.configuration.subcommands.compactMap { $0.configuration.commandName }
+    }
+
     /// The synchronous entry point, which runs ``main()``. Call it before the process starts any Swift task.
     package static func start() -> Never { AsyncMain.run { await main() } }
 

@@ -6,18 +6,35 @@ import ArgumentParser
 struct Patronictl: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "patronictl", abstract: "Manage and monitor Patroni clusters.",
-        subcommands: [
-            BackupCommand.self, ConfigCommand.self, DemoteClusterCommand.self, DrillCommand.self, DSNCommand.self,
-            EditConfigCommand.self,
-            FailoverCommand.self, FlushCommand.self,
-            HistoryCommand.self, KubernetesCommand.self,
-            ListCommand.self, LostCommand.self, PauseCommand.self, PromoteClusterCommand.self, QueryCommand.self,
-            ReadyCommand.self, ReinitCommand.self, ReloadCommand.self,
-            RemoveCommand.self,
-            RestartCommand.self, RestoreCommand.self, ResumeCommand.self, ShowConfigCommand.self,
-            SwitchoverCommand.self,
-            TopCommand.self, TopologyCommand.self, UpgradeCommand.self, VersionCommand.self, WhatIfCommand.self,
-            WhyCommand.self,
+        groupedSubcommands: [
+            CommandGroup(
+                name: "Status",
+                subcommands: [
+                    WhyCommand.self, ListCommand.self, TopCommand.self, TopologyCommand.self, HistoryCommand.self,
+                    LostCommand.self, ReportCommand.self, VersionCommand.self,
+                ]),
+            CommandGroup(
+                name: "Failover",
+                subcommands: [
+                    SwitchoverCommand.self, FailoverCommand.self, ReadyCommand.self, WhatIfCommand.self,
+                    DrillCommand.self,
+                ]),
+            CommandGroup(
+                name: "Configuration",
+                subcommands: [ShowConfigCommand.self, EditConfigCommand.self, ConfigCommand.self, ReloadCommand.self]),
+            CommandGroup(
+                name: "Maintenance",
+                subcommands: [
+                    RestartCommand.self, ReinitCommand.self, PauseCommand.self, ResumeCommand.self, FlushCommand.self,
+                    UpgradeCommand.self,
+                ]),
+            CommandGroup(name: "Backup", subcommands: [BackupCommand.self, RestoreCommand.self]),
+            CommandGroup(name: "Connection", subcommands: [DSNCommand.self, QueryCommand.self]),
+            CommandGroup(
+                name: "Cluster",
+                subcommands: [
+                    PromoteClusterCommand.self, DemoteClusterCommand.self, KubernetesCommand.self, RemoveCommand.self,
+                ]),
         ])
 
     @Option(name: [.customLong("config-file"), .customShort("c")], help: "Configuration file or directory")

@@ -98,7 +98,7 @@ package actor Agent {
     }
 
     package var localConfiguration: AgentConfiguration { loop.state.config.local }
-    var configuration: LayeredConfiguration { loop.state.config.layered }
+    package var configuration: LayeredConfiguration { loop.state.config.layered }
     var cluster: Cluster? { loop.state.cluster.current }
     var flightLog: FlightLog { loop.state.flightRecord.flightLog }
 

@@ -31,6 +31,7 @@ package struct FileSystemSpace: Sendable, Hashable {
     /// The number of bytes available to an unprivileged user.
     package var availableBytes: UInt64
     package var isReadOnly: Bool
+    package var usedBytes: UInt64 = 0
 
     package static func at(_ path: FilePath) throws(FileError) -> FileSystemSpace {
         var info = statvfs()
@@ -38,7 +39,8 @@ package struct FileSystemSpace: Sendable, Hashable {
         let block = UInt64(info.f_frsize)
         return FileSystemSpace(
             totalBytes: UInt64(info.f_blocks) * block, availableBytes: UInt64(info.f_bavail) * block,
-            isReadOnly: info.f_flag & UInt(ST_RDONLY) != 0)
+            isReadOnly: info.f_flag & UInt(ST_RDONLY) != 0,
+            usedBytes: UInt64(info.f_blocks - min(info.f_bfree, info.f_blocks)) * block)
     }
 }
 

@@ -47,6 +47,9 @@ package enum LogSystem {
     /// Applies new options. Lines that are already queued keep their format.
     package static func configure(_ options: LogOptions) { shared.configure(options) }
 
+    /// At least the last 2000 lines, for a bug report. The journal that has them might not be readable.
+    package static var recentLines: [String] { shared.recentLines.withLock { $0 } }
+
     package static var backlog: LogBacklog { shared.writer.backlog }
 
     /// Waits until the queued lines are written. This runs automatically when the process calls `exit`.
@@ -63,6 +66,7 @@ final class SharedLog: Sendable {
     }
 
     let writer = LogWriter()
+    let recentLines = Mutex<[String]>([])
     private let state = Mutex(State())
 
     func configure(_ options: LogOptions) {
@@ -104,7 +108,12 @@ final class SharedLog: Sendable {
 
     func write(_ record: LogRecord) {
         let format = state.withLock { $0.format }
-        writer.write(format(record))
+        let line = format(record)
+        writer.write(line)
+        recentLines.withLock { lines in
+            if lines.count >= 2500 { lines.removeFirst(500) }
+            lines.append(line.utf8.count > 4096 ? String(line.prefix(4096)) : line)
+        }
     }
 }
 

@@ -12,6 +12,8 @@ package protocol APIBackend: Sendable {
     func readPostgresStatus() async -> ServerStatusQueryResult
     /// Probes whether a new client can write. Returns nil if this member is not a primary.
     func probeWrite(_ kind: WriteProbeKind) async -> WriteReport?
+    /// Runs the diagnostic checks of this node within two seconds.
+    func checkHealth() async -> MemberHealth
     /// Returns this member's recent flight record entries.
     func flightLog() async -> FlightLog
 

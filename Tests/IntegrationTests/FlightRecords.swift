@@ -20,7 +20,7 @@ extension IntegrationTests {
                 try await old.killNode()
                 let leader = try await cluster.waitForLeader(otherThan: old)
                 let story = try await eventually("the story of the failover") {
-                    let told = try await leader.control("why").output
+                    let told = try await leader.control("why --verbose").output
                     return told.contains("\(leader.name) replaced \(old.name) as the leader") ? told : nil
                 }
                 for part in [
@@ -85,7 +85,7 @@ extension IntegrationTests {
                 try await leader.killNode()
 
                 let told = try await eventually("everybody's reason", within: .seconds(60)) {
-                    let told = try await barred.control("why").output
+                    let told = try await barred.control("why --verbose").output
                     // A member that is comparing timelines reports that job instead of its lasting reason.
                     return told.contains("as reported by \(barred.name)")
                         && told.contains("as reported by \(late.name)") && !told.contains(" is busy: ")

@@ -121,7 +121,7 @@ extension IntegrationTests {
                 let count = await writer.acknowledged.count
                 try await eventually("rows on \(leader.name)") { await writer.hasWritten(after: count) ? true : nil }
                 #expect(try await writer.lost(on: leader) == [])
-                let why = try await leader.control("why").output
+                let why = try await leader.control("why --verbose").output
                 #expect(why.contains("stopped replicating from it (standbys required: 2)"), "\(why)")
                 try await cluster.becomeHealthy()
                 try await Self.waitForVoters(cluster, 2, quorum: 1)

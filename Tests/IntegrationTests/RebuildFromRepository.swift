@@ -93,9 +93,31 @@ extension IntegrationTests {
                 try await expectSameData(on: replica, as: primary)
                 try await cluster.waitForStreaming(replica)
 
+                try await expectBaseBackupAfterUnreadableWAL(on: replica, from: primary, in: cluster)
                 try await expectPrewarming(of: replica, by: primary)
                 try await expectFetchAfterRewind(of: replica, from: primary, in: cluster)
             }
+        }
+
+        /// The listing of the repository does not show that a segment is damaged.
+        private func expectBaseBackupAfterUnreadableWAL(
+            on replica: TestMember, from primary: TestMember, in cluster: TestCluster
+        )
+            async throws
+        {
+            try #require(try await primary.control("backup").succeeded)
+            try await replica.stop()
+            try await removeWAL(on: primary)
+            let segment = try await removeWAL(on: primary)
+            try await Shell.check("truncate -s 20 \(primary.folder)/repository/archive/*/*-1/*/\(segment)-*")
+            try replica.start()
+            try await eventually("a reinitialization is advised", within: .seconds(90)) {
+                try await primary.control("why").output.contains("patronictl reinit") ? true : nil
+            }
+            try #require(try await replica.control("reinit batman \(replica.name) --force --wait").succeeded)
+            try await expectSameData(on: replica, as: primary)
+            try await cluster.waitForStreaming(replica)
+            try #require(try await primary.control("backup").succeeded)
         }
 
         /// A rewound member accepts no connections until it has replayed the WAL that the new primary has removed.

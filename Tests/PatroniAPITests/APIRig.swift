@@ -32,6 +32,7 @@ final class NotingBackend: APIBackend {
         var server: ServerStatus?
         var questions = 0
         var writes: WriteReport?
+        var health = MemberHealth()
         /// How often it was looked whether writes get through, without writing.
         var looks = 0
         var isServerHung = false
@@ -63,6 +64,8 @@ final class NotingBackend: APIBackend {
     func handle(_ notice: CitusWorkerNotification) async {
         note("citus \(notice.kind.rawValue) of \(notice.leader) in group \(notice.group)")
     }
+
+    func checkHealth() async -> MemberHealth { notes.withLock { $0.health } }
 
     func readPostgresStatus() async -> ServerStatusQueryResult {
         let asked = SystemClock().now

@@ -51,7 +51,7 @@ import Testing
             rig.backend.change { $0.writes = WriteReport(.unconfirmedByStandbys, at: WallTime(secondsSince1970: 1)) }
             let pages = try await [rig.send(.get, "/metrics"), rig.send(.get, "/metrics")]
             for page in pages {
-                #expect(page.text.hasSuffix("\npatroni_writes_blocked{scope=\"batman\",name=\"p0\"} 1\n"))
+                #expect(page.text.contains("\npatroni_writes_blocked{scope=\"batman\",name=\"p0\"} 1\n"))
             }
             #expect(rig.backend.notes.withLock { $0.looks } == 1, "one look for all who ask")
             #expect(rig.backend.calls.isEmpty)

@@ -323,6 +323,8 @@ actor ModelServer: AllServerCapabilities {
     func isServerRunning(onLeader leader: Member, by deadline: Moment) async -> Bool { troubles.reachesOtherServers }
     func isReachable(_ member: Member, by deadline: Moment) async -> Bool { troubles.reachesOtherServers }
     func synchronousStatus(by deadline: Moment) async -> SynchronousStatus? { nil }
+    func checkHealth(members: [MemberName]) async -> MemberHealth { MemberHealth() }
+
     func probeWrite(_ trial: WriteProbeKind, by deadline: Moment) async -> WriteReport? {
         kind == .primary ? WriteReport(troubles.writes, at: time.wallTime) : nil
     }

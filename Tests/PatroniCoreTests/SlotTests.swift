@@ -184,6 +184,12 @@ import Testing
         #expect(plan([:], [Self.existing(40, isLost: true)], logical: wanted) == [.drop("l", because: .walLost)])
     }
 
+    @Test func `an invalidated logical slot is not replaced, so that its consumer gets an error`() {
+        let lost = [Self.existing(40, isLost: true)]
+        #expect(plan([:], lost, logical: ["l": Self.slot], isPrimary: true).isEmpty)
+        #expect(plan([:], lost, logical: ["l": LogicalSlot(database: "d", plugin: "p", position: nil)]).isEmpty)
+    }
+
     @Test func `a standby copies what the primary has and it has not`() {
         var wanted = DesiredSlots()
         wanted.logical = ["l": Self.slot, "new": LogicalSlot(database: "d", plugin: "p")]

@@ -277,3 +277,21 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, scope: shop, name: pg1}
       exp_annotations: {summary: 'pg1 in shop cannot serve the virtual IP'}
+- name: problems from the catalogue, and a volume that fills up
+  interval: 1m
+  input_series:
+  - {series: 'patroni_problem{scope="shop",name="pg1",code="disk-filling",level="warning",member="pg2"}', values: 1x30}
+  - {series: 'patroni_problem{scope="shop",name="pg1",code="pending-restart",level="info"}', values: 1x30}
+  - {series: 'patroni_volume_seconds_until_full{scope="shop",name="pg2",path="/data"}', values: 9000x30}
+  - {series: 'patroni_volume_seconds_until_full{scope="shop",name="pg1",path="/data"}', values: 90000x30}
+  alert_rule_test:
+  - eval_time: 20m
+    alertname: PatroniProblem
+    exp_alerts:
+    - exp_labels: {severity: warning, scope: shop, code: disk-filling, level: warning, member: pg2}
+      exp_annotations: {summary: 'shop has the problem disk-filling: run "patronictl why"'}
+  - eval_time: 20m
+    alertname: PatroniDiskFilling
+    exp_alerts:
+    - exp_labels: {severity: critical, scope: shop, name: pg2, path: /data}
+      exp_annotations: {summary: 'The volume of /data on pg2 in shop will be full within four hours'}

@@ -102,6 +102,17 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations: {summary: '{{ $labels.name }} in {{ $labels.scope }} cannot serve the virtual IP'}
+  - alert: PatroniProblem
+    # This covers every code in docs/problems.md, including those of later releases.
+    expr: max by (scope, code, level, member) (patroni_problem unless on (level) label_replace(vector(1), "level", "info", "", ""))
+    for: 10m
+    labels: {severity: warning}
+    annotations: {summary: '{{ $labels.scope }} has the problem {{ $labels.code }}: run "patronictl why"'}
+  - alert: PatroniDiskFilling
+    expr: min by (scope, name, path) (patroni_volume_seconds_until_full) < 4 * 3600
+    for: 10m
+    labels: {severity: critical}
+    annotations: {summary: 'The volume of {{ $labels.path }} on {{ $labels.name }} in {{ $labels.scope }} will be full within four hours'}
   - alert: PatroniPaused
     expr: max by (scope) (patroni_is_paused) == 1
     for: 1h

@@ -29,6 +29,7 @@ actor Dashboard {
     private var lastCluster: Cluster?
     /// The result of the write probe on this member, if it is the leader.
     private var localWriteReport: WriteReport?
+    private var localHealth: MemberHealth?
     private var isPollingPeers = false
     private var samplingTask: Task<Void, Never>?
     private var updateTask: Task<Void, Never>?
@@ -126,10 +127,7 @@ actor Dashboard {
 
     private func collectState() async -> JSONObject {
         let snapshot = await liveStatus.status(since: time.now - .seconds(1), timeout: .milliseconds(500)).snapshot
-        let log = await backend.flightLog()
-        let backup = await backups?.report()
-        let virtualIP = await VirtualIPReport.read(snapshot.virtualIP, time: time)
-        let etcd = await EtcdReport.read(scope: snapshot.scope, by: snapshot.name, time: time)
+        let page = await WhyPage(of: snapshot, backend: backend, backups: backups, health: localHealth, time: time)
         // If the DCS is unreachable and no cluster state is cached here yet, use the last state with a leader that the
         // HA loop read.
         if let cluster = snapshot.cluster ?? (lastCluster == nil ? snapshot.lastClusterWithLeader : nil) {
@@ -138,10 +136,8 @@ actor Dashboard {
         }
         pollPeers(snapshot)
         return DashboardView(
-            snapshot: snapshot, cluster: lastCluster, flightLog: log, peerStatusCache: peerStatusCache,
-            writeReport: localWriteReport,
-            absentSinceByMember: absentMembers.absentSince,
-            now: time.now, wallTime: time.wallTime, etcd: etcd, virtualIP: virtualIP, backup: backup
+            whyPage: page, cluster: lastCluster, peerStatusCache: peerStatusCache, writeReport: localWriteReport,
+            absentSinceByMember: absentMembers.absentSince, now: time.now
         ).fields
     }
 
@@ -159,9 +155,11 @@ actor Dashboard {
             } else {
                 localWriteReport = nil
             }
+            async let health = backend.checkHealth()
             peerStatusCache.update(
                 await asking.poll(others, leader: leader, previous: known, includesHistory: withStories), at: time.now,
                 time.wallTime)
+            localHealth = await health
             isPollingPeers = false
         }
     }

@@ -7,36 +7,29 @@ import PatroniPorts
 import PatroniSupport
 
 struct DashboardView {
-    let snapshot: StatusSnapshot
+    let whyPage: WhyPage
     /// The last cluster state read from the DCS.
     let cluster: Cluster?
-    let flightLog: FlightLog
     let peerStatusCache: PeerStatusCache
     let writeReport: WriteReport?
     let absentSinceByMember: [MemberName: WallTime]
     let now: Moment
-    let wallTime: WallTime
-    var etcd: EtcdReport?
-    var virtualIP: VirtualIPReport?
-    var backup: BackupReport?
+
+    private var snapshot: StatusSnapshot { whyPage.snapshot }
+    private var wallTime: WallTime { whyPage.now }
 
     var fields: JSONObject {
-        var why = WhyPage(
-            snapshot: snapshot, flightLog: flightLog, now: wallTime, etcdReport: etcd, virtualIP: virtualIP,
-            backup: backup
-        ).json
+        var why = whyPage.json
         let status = JSON.object(StatusPage.json(snapshot, now: now))
         var responses = peerStatusCache.responses
         responses[snapshot.name] = MemberResponse(
             status: .reachable(status), whyResponse: .object(why), writeReport: writeReport)
-        let cluster = snapshot.cluster == nil ? cluster?.updated(with: responses) : cluster
-        let assessment = assessment(cluster, responses)
-        // Omit the response's timestamp, which would make every event differ from the previous one.
-        why["at"] = nil
-        why["remembered"] = nil
-        why["etcd"] = nil
-        why["backup"] = nil
-        why["virtual_ip"] = nil
+        let facts = ClusterFacts(
+            seenBy: snapshot, cluster: cluster ?? Cluster(), responses: responses, absentSince: absentSinceByMember,
+            at: wallTime)
+        let (cluster, assessment) = (cluster == nil ? nil : facts.cluster, Assessment(facts))
+        // Omit what the page does not show. Much of it would make every event differ from the previous one.
+        for name in ["at", "state_since", "volumes", "remembered", "etcd", "backup", "virtual_ip"] { why[name] = nil }
         var out: JSONObject = [
             "member": .string(snapshot.name.text), "why": .object(why), "changes": .array(leaderChanges),
             "lease": leaderLockExpiry,
@@ -54,19 +47,9 @@ struct DashboardView {
         return out
     }
 
-    /// Assesses the cluster. All times are measured on this member's clock.
-    private func assessment(_ cluster: Cluster?, _ responses: [MemberName: MemberResponse]) -> Assessment {
-        Assessment(
-            ClusterFacts(
-                scope: snapshot.scope, cluster: cluster ?? Cluster(), settings: snapshot.settings, observedAt: wallTime,
-                dcsError: snapshot.cluster == nil
-                    ? "\(snapshot.name) could not read the cluster state from the DCS" : nil,
-                responses: responses, absentSince: absentSinceByMember))
-    }
-
     /// The leader changes from this member's flight record and from those of the other members.
     private var leaderChanges: [JSON] {
-        let stories = flightLog.transitions.filter(\.isLeaderChange).map(\.json) + peerStatusCache.leaderChanges
+        let stories = whyPage.flightLog.transitions.filter(\.isLeaderChange).map(\.json) + peerStatusCache.leaderChanges
         return stories.sorted { ($0["began"]?.string ?? "") < ($1["began"]?.string ?? "") }.map(JSON.object)
     }
 

@@ -209,7 +209,7 @@ enum Metrics {
         time.map { String(Double($0.microseconds) / 1_000_000) } ?? "0"
     }
 
-    private static func escaped(_ label: String) -> String {
+    static func escaped(_ label: String) -> String {
         label.escaping(["\\": "\\\\", "\"": "\\\"", "\n": "\\n"])
     }
 }

@@ -17,6 +17,9 @@ extension WhyPage {
         if [.creatingReplica, .starting, .running].contains(snapshot.state) {
             page["rebuild"] = snapshot.diagnosticConditions.rebuild?.json
         }
+        page["state_since"] = stateSince.map { .string($0.iso8601()) }
+        if case .rewind? = snapshot.job { page["rejoining"] = "rewind" }
+        if case .checkDivergence? = snapshot.job, snapshot.server == .stopped { page["rejoining"] = "recovery" }
         let failoverSlots = snapshot.diagnosticConditions.failoverSlots
         if !failoverSlots.isEmpty { page["failover_slots"] = .array(failoverSlots.map(JSON.string)) }
         // Report a clone failure only while the member has no usable data. If a reinitialization was refused, the

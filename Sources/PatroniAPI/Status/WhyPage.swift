@@ -3,6 +3,7 @@
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniHA
+import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
@@ -14,6 +15,8 @@ struct WhyPage: Sendable {
     var etcdReport: EtcdReport?
     var virtualIP: VirtualIPReport?
     var backup: BackupReport?
+    var health: MemberHealth?
+    var stateSince: WallTime?
 
     /// The maximum number of flight record entries in the `recent` list of the response.
     static let recentChangeLimit = 20
@@ -28,6 +31,7 @@ struct WhyPage: Sendable {
         out["nobody_leads"] = flightLog.currentElection.map { .object($0.json) } ?? .null
         currentProblem?.add(to: &out)
         addPersistentProblems(to: &out)
+        health?.add(to: &out)
         if let sealedFailoverStatus { out["sealed_failover"] = .object(sealedFailoverStatus) }
         out["last_change"] = stories.last.map { .object($0.json) } ?? .null
         out["last_leader_change"] = stories.last(where: \.isLeaderChange).map { .object($0.json) } ?? .null
@@ -118,5 +122,18 @@ struct WhyPage: Sendable {
         out += last.text(zone: zone)
         if let leader = stories.last(where: \.isLeaderChange), leader != last { out += "\n" + leader.text(zone: zone) }
         return out
+    }
+}
+
+extension WhyPage {
+    init(
+        of snapshot: StatusSnapshot, backend: any APIBackend, backups: (any BackupControl)?, health: MemberHealth?,
+        time: any TimeSource
+    ) async {
+        self.init(
+            snapshot: snapshot, flightLog: await backend.flightLog(), now: time.wallTime,
+            etcdReport: await EtcdReport.read(scope: snapshot.scope, by: snapshot.name, time: time),
+            virtualIP: await VirtualIPReport.read(snapshot.virtualIP, time: time), backup: await backups?.report(),
+            health: health, stateSince: snapshot.stateChangedAt.map { time.wallTime - (time.now - $0) })
     }
 }

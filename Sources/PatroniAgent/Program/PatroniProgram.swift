@@ -90,7 +90,8 @@ struct PatroniProgram: Sendable {
         let verifier = RestoreVerifier(for: agent)
         let server = APIServer(
             status: ports.status, backend: AgentBackend(agent: agent), settings: localConfiguration.restAPI,
-            log: Logger(label: "patroni.api"), time: time, backups: backups, restoreVerifier: verifier)
+            log: Logger(label: "patroni.api"), time: time, backups: backups, restoreVerifier: verifier,
+            reportCollector: MemberReportCollector(agent: agent))
         do throws(ServerFailure) {
             try await server.apply(localConfiguration.restAPI)
         } catch { throw StartFailure(error.description) }
@@ -100,8 +101,13 @@ struct PatroniProgram: Sendable {
             status: ports.status, backend: AgentBackend(agent: agent), time: time, log: log)
         let handingOver = Task { await handover.run() }
         let testing = Task { await RestoreTestScheduler(verifier, for: agent).run() }
+        let notifying = Task {
+            await server.sendProblemNotifications(to: agent.ports.notifier) {
+                await agent.configuration.local.notifications != NotificationSettings()
+            }
+        }
         let end = await agent.run()
-        for task in [handingOver, testing] { task.cancel() }
+        for task in [handingOver, testing, notifying] { task.cancel() }
         await guards.prepareForAgentExit()
         await server.stop(by: time.now + .seconds(1))
         backingUp.cancel()

@@ -23,6 +23,8 @@ struct DeltaRestore: Sendable {
     let member: MemberBackupSettings
     let settings: BackupSettings
     let address: ServerAddress
+    /// The position after which this member has failed to fetch WAL from the repository.
+    let unreadableWAL: LSN?
     let progress: RebuildTracker
     let time: any TimeSource
     let log: Logger
@@ -105,6 +107,9 @@ struct DeltaRestore: Sendable {
         }
         let lineage = repository.lineage
         let start = lineage.number(of: backup.startSegment) * lineage.segmentSize
+        if let unreadableWAL, start <= unreadableWAL.rawValue {
+            throw .unsuitable("the WAL after backup \(backup.label) could not be read from the repository")
+        }
         let walBytes = LSN(start).lag(behind: source.position)
         guard walBytes.bytes <= max(backup.databaseSize.bytes, Int64(Self.acceptedWALBytes)) else {
             throw .unsuitable(

@@ -29,6 +29,10 @@ package final class ReplicaRebuilder {
     private var hasRestoreCommand = false
     /// Why the repository could not supply the WAL that the running replica needs.
     private var failure: BackupError?
+    /// Where the replay stopped because the next segment could not be read. It outlasts a reinitialization.
+    private var unreadableWAL: LSN?
+    /// Whether `pg_wal` has every segment that the upstream server has removed.
+    private var hasRemovedWAL = false
 
     package init(_ base: BaseComponents) { self.base = base }
 
@@ -43,13 +47,15 @@ package final class ReplicaRebuilder {
     package func restoreBackup(for server: LocalServer, source: ServerAddress) async throws(JobFailure) -> Bool {
         guard let (settings, member) = backup else { return false }
         return try await DeltaRestore(
-            server: server, member: member, settings: settings, address: source, progress: base.rebuildProgress,
+            server: server, member: member, settings: settings, address: source, unreadableWAL: unreadableWAL,
+            progress: base.rebuildProgress,
             time: time, log: base.log
         ).run()
     }
 
-    package func reinterpret(_ obstacle: StreamingFailure) -> StreamingFailure {
+    package func reinterpret(_ obstacle: StreamingFailure) -> StreamingFailure? {
         guard case .walRemoved(let reason) = obstacle, backup != nil, !hasRestoreCommand else { return obstacle }
+        if hasRemovedWAL, failure == nil { return nil }
         return failure.map { .walRemoved("\(reason); \($0.message)") }
             ?? .recoverable("\(reason); the agent is fetching the missing WAL from the backup repository")
     }
@@ -58,7 +64,8 @@ package final class ReplicaRebuilder {
         let isStreaming = status.running?.isStreaming == true
         // A WAL receiver appears to be streaming for a moment before it fails.
         if exchange(&wasStreaming, with: isStreaming) && isStreaming || status == .stopped {
-            (failure, nextCheck) = (nil, time.now)
+            (failure, nextCheck, hasRemovedWAL) = (nil, time.now, false)
+            if isStreaming { unreadableWAL = nil }
         }
         if isFetching || status == .stopped { return }
         guard backup != nil, !isStreaming, !status.isPrimary else {
@@ -84,11 +91,13 @@ package final class ReplicaRebuilder {
                 errors = positionAtLastCheck == position ? errors + 1 : 1
                 position = positionAtLastCheck
                 if error.exitStatus != 1, errors < Self.maximumErrors {
+                    if failure == nil { base.log.warning("could not fetch missing WAL, will retry: \(error)") }
                     await time.sleep(until: time.now + .seconds(5))
                     continue
                 }
                 if error != failure { base.log.warning("could not fetch missing WAL: \(error)") }
                 failure = base.tracker.isRunning ? error : nil
+                if failure != nil, error.exitStatus != 1 { unreadableWAL = position }
                 return
             }
         }
@@ -113,7 +122,9 @@ package final class ReplicaRebuilder {
             await offPool { (start...).first { !replica.hasComplete(lineage.segment($0).description) } ?? start }
         }
         let first = await firstMissing(from: replica.replayed.rawValue / source.segmentSize)
-        guard await isRemoved(first) else { return }
+        let needsFetch = await isRemoved(first)
+        hasRemovedWAL = !needsFetch && first > replica.replayed.rawValue / source.segmentSize
+        guard needsFetch else { return }
         let repository = try await RebuildRepository(settings, of: server, member, source: source)
         base.log.info("fetching WAL from the backup repository, because \(lineage.segment(first)) has been removed")
         base.rebuildProgress.begin(.fetchWAL)

@@ -106,7 +106,8 @@ extension ClusterOverview.Row {
             role = .replica
         }
         let state = member.state?.rawValue ?? ""
-        self.state = role == .leader ? state : member.replicationState ?? state
+        // A replica can stream before it accepts connections.
+        self.state = role == .leader || member.state == .starting ? state : member.replicationState ?? state
         apiURL = member.apiURL
         endpoint = member.endpoint
         timeline = member.timeline

@@ -28,12 +28,12 @@ package struct ControlData: Sendable, Hashable, Codable {
     package var minimumRecoveryTimeline: Timeline?
     /// Whether pg_rewind can work, because `wal_log_hints` or data checksums are enabled.
     package var allowsRewind: Bool
-    /// Whether the recovery from a base backup or a rewind has started, but has not reached consistency. It is not
-    /// encoded.
-    package var isRecoveringBackup = false
+    /// The start of the recovery from a base backup or a rewind, until that recovery has reached consistency.
+    package var backupStart: LSN?
 
     private enum CodingKeys: String, CodingKey {
         case systemIdentifier, state, timeline, checkpoint, minimumRecoveryEnd, minimumRecoveryTimeline, allowsRewind
+        case backupStart
     }
 
     package init(

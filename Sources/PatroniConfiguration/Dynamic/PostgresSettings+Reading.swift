@@ -57,6 +57,7 @@ extension PostgresSettings {
         usesUnixSocketForReplication = reader.flag("postgresql.use_unix_socket_repl")
         if let seconds = reader.integer("postgresql.pg_ctl_timeout") { startTimeout = .seconds(seconds) }
         if let seconds = reader.integer("postgresql.prewarm_timeout") { prewarmTimeout = .seconds(min(seconds, 300)) }
+        walReserveSize = Int64(max(0, min(reader.integer("postgresql.wal_reserve_size") ?? 0, 1 << 40)))
         for event in Schema.callbackNames { callbacks[event] = reader.nonEmptyText("postgresql.callbacks.\(event)") }
         let methods =
             reader.tree.value("postgresql.create_replica_methods").flatMap(Setting.stringList)

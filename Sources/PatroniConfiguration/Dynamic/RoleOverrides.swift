@@ -76,7 +76,7 @@ extension PostgresSettings {
 
 extension JSONObject {
     /// The entries of `postgresql.parameters` and of its variants for each role.
-    var postgresParameters: [(section: String, name: String, value: JSON)] {
+    package var postgresParameters: [(section: String, name: String, value: JSON)] {
         ServerRole.variants(of: "postgresql.parameters").flatMap { section in
             (value(section)?.object ?? [:]).pairs.map { (section, $0.key, $0.value) }
         }

@@ -86,6 +86,12 @@ package struct SettingExplanation: Sendable, Hashable {
         )
     }
 
+    /// The effective source, if it takes precedence over the dynamic configuration.
+    package var originOverridingDynamicConfiguration: String? {
+        guard let origin = layers.first(where: { $0.precedence == .effective })?.origin else { return nil }
+        return ["ALTER SYSTEM", "PATRONI_", Self.localFileOriginLabel].contains(where: origin.hasPrefix) ? origin : nil
+    }
+
     package var json: JSONObject {
         [
             "name": .string(name), "value": JSON(value), "change": .string(changeRequirement),

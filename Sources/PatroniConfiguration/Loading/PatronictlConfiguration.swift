@@ -15,6 +15,8 @@ package struct PatronictlConfiguration: Sendable, Equatable {
     /// The member that this configuration file describes, with its REST API address. patronictl queries this member if
     /// the DCS is unreachable.
     package var localMember: Member?
+    /// The superuser of a member's configuration, if it has a password.
+    package var superuser: Credentials?
 
     /// Reads the patronictl settings from `tree`. `insecure` is the `-k` option. Passing false does not override
     /// `ctl.insecure` in the configuration.
@@ -32,6 +34,11 @@ package struct PatronictlConfiguration: Sendable, Equatable {
         citus = CitusSettings(reader)
         apiClient = APIClientSettings(reader, relaxesCertificateChecks: insecure || reader.flag("ctl.insecure"))
         dcs = try DCSSettings(tree: tree)
+        if let section = tree.value("postgresql.authentication.superuser"), let password = section["password"],
+            !password.isNull
+        {
+            superuser = Credentials(username: section["username"]?.string ?? "postgres", password: password.pythonText)
+        }
         if let name = reader.nonEmptyText("name"), let listen = reader.address("restapi.listen") {
             var member = Member(name: MemberName(name))
             member.apiURL = RestAPISettings(reader, listen: listen).apiURL

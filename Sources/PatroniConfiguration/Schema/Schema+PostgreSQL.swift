@@ -141,6 +141,12 @@ extension Schema {
                 Requires the extension pg_prewarm. If set to 0, no blocks are loaded.
                 """),
         Setting(
+            "postgresql.wal_reserve_size", .integer(0...1 << 40, unit: "B"), default: 0, in: .localOrDynamic,
+            help: """
+                Space that the agent reserves on the WAL volume, so that PostgreSQL can be started after the volume has \
+                filled up. If set to 0, no space is reserved.
+                """),
+        Setting(
             "postgresql.use_pg_rewind", .boolean, default: false, in: .localOrDynamic,
             help: "Runs pg_rewind on a member whose timeline has diverged, such as a former primary."),
         Setting(

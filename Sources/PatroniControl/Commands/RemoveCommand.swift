@@ -3,6 +3,7 @@
 import ArgumentParser
 import PatroniClusterModel
 import PatroniPorts
+import Synchronization
 
 struct RemoveCommand: ControlCommand {
     static let configuration = CommandConfiguration(commandName: "remove", abstract: "Remove a cluster from the DCS")
@@ -14,8 +15,18 @@ struct RemoveCommand: ControlCommand {
     var format = OutputFormat.pretty
 
     func execute(_ session: ControlSession) async throws(ControlError) {
+        session.hasCheckedClusterName.withLock { $0 = true }
         let view = try await session.readCluster(scope: clusterName, group: group.number)
         if view.isCitus, group.number == nil { throw .failed(GroupOption.missingGroupMessage) }
+        if let explanation = await session.memberNameExplanation(
+            for: clusterName, read: view.cluster, group: group.number)
+        {
+            throw .failed(
+                """
+                \(explanation)
+                HINT: To remove a member, stop its agent. If "patroni join" added it, run "patroni leave" on its node.
+                """)
+        }
         session.terminal.write(MemberTable(view: view, layout: .list(format)).text())
         let name = try await session.terminal.prompt("Please confirm the cluster name to remove")
         if name != clusterName { throw .failed("Cluster names specified do not match") }

@@ -21,6 +21,10 @@ struct WhyCommand: ControlCommand {
     @OptionGroup var group: GroupOption
     @Option(name: [.customLong("format"), .customShort("f")], help: "Output format")
     var format = OutputFormat.pretty
+    @Flag(
+        name: [.customLong("verbose"), .customShort("v")],
+        help: "Also show the codes of the problems, and the steps and rules of the last leader change")
+    var isVerbose = false
 
     func execute(_ session: ControlSession) async throws(ControlError) {
         let (scope, group) = (try session.resolveScope(clusterName), session.resolveCitusGroup(group))
@@ -49,7 +53,11 @@ struct WhyCommand: ControlCommand {
                 report.responses.append(await session.fetchWhyResponse(from: member))
             }
         }
-        if memberName == nil { report.statusHeadline = Assessment(facts).headline(at: session.now) }
+        if memberName == nil {
+            let assessment = Assessment(facts)
+            (report.statusHeadline, report.problems) = (assessment.headline(at: session.now), assessment.problems)
+            report.isBrief = !isVerbose
+        }
         report.isDCSUnreachable = facts.dcsError != nil
         session.show(report.text(zone: LocalTimeZone.offset), report.json, format)
         if report.responses.allSatisfy({ $0.responseBody == nil }) { throw .failed("could not query any member") }
@@ -109,6 +117,9 @@ struct WhyReport: Sendable {
     var statusHeadline: Headline?
     /// Whether the DCS is unreachable, so that the leader is unknown.
     var isDCSUnreachable = false
+    var problems: [ClusterProblem] = []
+    /// Whether the text omits the steps of the last leader change.
+    var isBrief = false
 
     /// The report of the last leader change, preferably from the new leader. If the new leader is unreachable, the most
     /// recent report from another member is used.
@@ -127,6 +138,13 @@ struct WhyReport: Sendable {
             let items = statusHeadline.details.map { "  - \($0)\n" }.joined()
             parts.append("\(statusHeadline.message)\n\(statusHeadline.advice)\n\(items)")
         }
+        if isBrief { return (parts + [briefHistory(zone: zone)]).joined(separator: "\n") }
+        let codes = problems.map { problem in
+            let subject = problem.member.map { " on \($0)" } ?? ""
+            return
+                "\(problem.code.rawValue)\(subject) (\(problem.severity.rawValue)): see \(problem.code.entry.manual)\n"
+        }
+        if !codes.isEmpty { parts.append(codes.joined()) }
         if leader == nil, !isDCSUnreachable { parts.append(noLeaderExplanation) }
         for answer in responses {
             if let trouble = answer.responseBody?["trouble"]?.string {
@@ -163,6 +181,14 @@ struct WhyReport: Sendable {
         let complaints = responses.compactMap(\.errorMessage)
         if !complaints.isEmpty { parts.append(complaints.map { $0 + "\n" }.joined()) }
         return parts.joined(separator: "\n")
+    }
+
+    private func briefHistory(zone: (WallTime) -> Int) -> String {
+        let change = lastLeaderChangeReport
+        let title = change?.text(zone: zone).prefix { !$0.isNewline }
+        return (title.map { "Last leader change: \($0)\n" } ?? "")
+            + lostTransactionMessages(since: change, zone: zone).joined() + (sealedFailoverNote ?? "")
+            + "For details, add --verbose.\n"
     }
 
     /// Returns descriptions of the transactions that were lost in the leader change, as reported by the former leaders
@@ -211,6 +237,7 @@ struct WhyReport: Sendable {
             "headline": statusHeadline.map { .object($0.json) } ?? .null, "cluster": .string(scope),
             "leader": leader.map { .string($0.text) } ?? .null,
             "last_leader_change": lastLeaderChangeReport.map { .object($0.json) } ?? .null, "members": .array(members),
+            "problems": .array(problems.map(\.json)),
         ]
     }
 }

@@ -42,7 +42,7 @@ struct DrillReport: Sendable {
     private var forecastLoss: String {
         switch forecast.loss {
         case .nothing: "none"
-        case .unreplicatedWAL, .unbounded: "rows not yet replicated"
+        case .unreplicatedWAL, .unbounded, .unconfirmedCommits: "rows not yet replicated"
         }
     }
 

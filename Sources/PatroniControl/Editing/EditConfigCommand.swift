@@ -83,7 +83,7 @@ struct EditConfigCommand: ControlCommand {
         if !quiet { try await showDiff(UnifiedDiff(before, edited.text).diffLines(), session) }
         // Print the warnings just before the confirmation prompt, so that the operator notices a misspelled setting.
         // The members would silently ignore it.
-        for warning in DynamicSettings.newWarnings(edited.values, replacing: stored.values) {
+        for warning in await session.warnings(changing: stored.values, to: edited.values, on: view.cluster.members) {
             session.terminal.printError(warning)
         }
         if apply == "-" || replace == "-", !force.isForced {

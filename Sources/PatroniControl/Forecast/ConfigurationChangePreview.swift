@@ -31,7 +31,12 @@ struct ConfigurationChangePreview {
         warnings = DynamicSettings.newWarnings(new, replacing: old)
         let settings = ClusterSettings(dynamic: new)
         immediateEffects = live.predictedOperations(afterApplying: settings)
-        let then = live.with(settings)
+        var then = live.with(settings)
+        if let change = changes.first(where: { $0.path == "postgresql.parameters.synchronous_commit" }) {
+            let level = change.after?.pythonText.lowercased() ?? "on"
+            then.commitLevelWithoutStandbys =
+                level == "local" ? level : ["off", "false", "no", "0"].contains(level) ? "off" : nil
+        }
         let asked: [WhatIf] = (live.leader.map { [.hostFailure($0)] } ?? []) + [.dcsOutage]
         forecastsBeforeAndAfter = asked.map { (live.forecast($0), then.forecast($0)) }
     }

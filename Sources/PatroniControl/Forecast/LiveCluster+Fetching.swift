@@ -11,7 +11,12 @@ extension ControlSession {
         let view = try await readCluster(scope: scope, group: group)
         let reports = await view.cluster.members.queryAll { await self.fetchStatusReport(of: $0) }.compactMapValues(
             \.self)
-        return try liveCluster(view.cluster, reports, scope, group)
+        var live = try liveCluster(view.cluster, reports, scope, group)
+        if let leader = view.cluster.leaderMember, reports[leader.name] != nil {
+            let page = await fetchJSON("why", from: leader, within: .seconds(5))
+            live.commitLevelWithoutStandbys = MemberHealth(page: page)?.levelWithoutStandbys
+        }
+        return live
     }
 
     /// Returns the voters of the managed etcd, which the members report in `GET /why`.
@@ -27,6 +32,8 @@ extension ControlSession {
         let reports = facts.responses.compactMapValues { $0.statusPage.flatMap(MemberReport.init(statusPage:)) }
         var live = try liveCluster(facts.cluster, reports, facts.scope, group)
         live.dcsVoters = Assessment(facts).dcsVoters
+        let page = live.leader.flatMap { facts.responses[$0]?.whyResponse }
+        live.commitLevelWithoutStandbys = MemberHealth(page: page)?.levelWithoutStandbys
         return live
     }
 

@@ -76,13 +76,10 @@ struct ReadyCommand: ControlCommand {
         try await poller.readDCS(within: .seconds(5))
         await poller.queryMembers()
         let assessment = Assessment(poller.facts)
-        let headline = assessment.headline(at: session.now)
-        var readiness = FailureReadiness(withoutDCS: headline)
+        var readiness = FailureReadiness(withoutDCS: assessment, at: session.now)
         if poller.facts.dcsError == nil {
             readiness = FailureReadiness(try session.liveCluster(from: poller.facts, group: group), allowed.budget)
-            readiness.apply(headline)
-            readiness.apply(assessment.virtualIPSummary)
-            readiness.warnings += assessment.failoverSlotWarnings
+            readiness.apply(assessment, at: session.now)
         }
         session.show(readiness.lines, readiness.json, format)
         switch readiness.verdict {

@@ -4,6 +4,7 @@
 import ArgumentParser
 import PatroniClusterModel
 import PatroniConfiguration
+import PatroniDiagnostics
 import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
@@ -130,7 +131,11 @@ extension ControlSession {
         report.checkForOngoingFailover(leader: view.cluster.leaderMember)
         var sources: [MemberWithDivergedWAL] = []
         for member in members {
-            if member.role == .primary, member.name != view.leaderName {
+            // The key of a failed primary exists for up to `ttl`.
+            if member.role == .primary, member.name != view.leaderName,
+                let page = await fetchJSON("patroni", from: member, within: .seconds(5)),
+                MemberResponse(status: .reachable(page)).acceptsWrites
+            {
                 report.add(.error("\(member.name) is running as a primary without the leader lock"))
             }
             do throws(HTTPFailure) {

@@ -50,17 +50,29 @@ struct LostTransactionReport {
         switch format {
         case .json: return JSON.array(divergedWAL.map { .object($0.json) }).text(.spaceAfterSeparators) + "\n"
         case .yaml, .yml: return YAML.text(.array(divergedWAL.map { .object($0.json) })) + "\n"
-        case .tsv: return table(zone: zone, tableNameSeparator: "; ").machineReadableText(format, omittingEmpty: false)
+        case .tsv:
+            return table(of: divergedWAL, zone: zone, tableNameSeparator: "; ").machineReadableText(
+                format, omittingEmpty: false)
         case .pretty: break
         }
         let text =
-            divergedWAL.isEmpty
-            ? "" : table(zone: zone, tableNameSeparator: "\n").prettyText(rightAligned: ["TL", "Transactions", "Rows"])
+            notableWAL.isEmpty
+            ? ""
+            : table(of: notableWAL, zone: zone, tableNameSeparator: "\n").prettyText(rightAligned: [
+                "TL", "Transactions", "Rows",
+            ])
         return text + notes.map { $0.escapedForDisplay + "\n" }.joined()
     }
 
+    /// The records other than those of leader changes that are known to have lost nothing.
+    private var notableWAL: [DivergedWAL] {
+        divergedWAL.filter { $0.lossSummary?.isEmpty != true || !$0.problems.isEmpty || !incompletenessReasons.isEmpty }
+    }
+
     /// Builds the output table. `separator` joins the names of database tables within one cell.
-    private func table(zone: (WallTime) -> Int, tableNameSeparator separator: String) -> OutputTable {
+    private func table(of records: [DivergedWAL], zone: (WallTime) -> Int, tableNameSeparator separator: String)
+        -> OutputTable
+    {
         let nothing = incompletenessReasons.isEmpty ? "nothing was lost" : "none found on this member"
         func time(_ time: WallTime?) -> JSON {
             time.map { .string($0.iso8601(offset: zone($0), separator: " ")) } ?? ""
@@ -69,7 +81,7 @@ struct LostTransactionReport {
             columns: [
                 "Member", "When", "TL", "From", "To", "Transactions", "Rows", "First commit", "Last commit", "Tables",
             ],
-            rows: divergedWAL.map { tail in
+            rows: records.map { tail in
                 [
                     .string(tail.member.text), time(WallTime(secondsSince1970: tail.discardedAt.secondsSince1970)),
                     .int(Int64(tail.commonTimeline.rawValue)), .string("\(tail.forkLSN)"),
@@ -105,9 +117,10 @@ struct LostTransactionReport {
 
     private var lossNotes: [String] {
         let problems = divergedWAL.flatMap { tail in tail.problems.map { "\(tail.member), \(tail.forkLSN): \($0)" } }
-        guard divergedWAL.isEmpty, incompletenessReasons.isEmpty else {
+        guard notableWAL.isEmpty, incompletenessReasons.isEmpty else {
             return duplicateNotes + problems + incompletenessReasons
         }
+        if !divergedWAL.isEmpty { return ["The members' records show that nothing was lost."] }
         return [
             history.isEmpty
                 ? "Nothing was lost: the leader has never changed." : "No member has a record of lost transactions."

@@ -48,11 +48,32 @@ struct QueryCommand: ControlCommand {
         let view = try await session.readCluster(scope: try session.resolveScope(clusterName), group: group.number)
         while true {
             let start = session.time.now
-            let (answer, complaints) = await runQuery(view, statements, login)
+            let (answer, complaints) = await runQuery(view, statements, login, fallback: fallbackUser(session))
             for complaint in complaints { session.terminal.printError(complaint) }
             show(answer, session)
             guard let seconds = watch.refreshIntervalSeconds, !Task.isCancelled else { return }
             await session.time.sleep(until: start + .milliseconds(Int64(seconds * 1000)))
+        }
+    }
+
+    /// The configured superuser, unless the operator has chosen credentials.
+    private func fallbackUser(_ session: ControlSession) -> Credentials? {
+        let environment = ProcessEnvironment.read()
+        let hasChoice =
+            username != nil || password || ["PGUSER", "PGPASSWORD", "PGSERVICE"].contains { environment[$0] != nil }
+        return hasChoice ? nil : session.configuration.superuser
+    }
+
+    /// Connects with libpq's defaults first, so that a login that works with them keeps its privileges.
+    private func connect(to target: ConnectionString, fallback: Credentials?) async throws(SQLError) -> SQLConnection {
+        do throws(SQLError) { return try await SQLConnection.openClientSession(target.text) } catch {
+            guard let fallback, case .cannotConnect(let cause, _) = error, cause != .timedOut,
+                cause != .noServerListening
+            else { throw error }
+            var target = target
+            (target["user"], target["password"]) = (fallback.username, fallback.password)
+            if target["dbname"] == nil, ProcessEnvironment.read()["PGDATABASE"] == nil { target["dbname"] = "postgres" }
+            return try await SQLConnection.openClientSession(target.text)
         }
     }
 
@@ -81,7 +102,7 @@ struct QueryCommand: ControlCommand {
     /// Runs the statements on the first member that accepts the connection and has the requested role. Also returns the
     /// error messages from all attempts.
     private func runQuery(
-        _ view: ClusterView, _ statements: String, _ login: ConnectionString
+        _ view: ClusterView, _ statements: String, _ login: ConnectionString, fallback: Credentials?
     ) async -> (QueryOutcome, complaints: [String]) {
         let role = role ?? .leader
         let members = view.members(member == nil ? role : .any).filter { member == nil || $0.name.text == member }
@@ -92,7 +113,7 @@ struct QueryCommand: ControlCommand {
             target["port"] = String(endpoint.port)
             do throws(SQLError) {
                 // The connection is closed when it goes out of scope.
-                let connection = try await SQLConnection.openClientSession(target.text)
+                let connection = try await connect(to: target, fallback: fallback)
                 let isStandby = try await connection.adjustIsolationAndDetectReplica()
                 if member == nil, !role.matches(isStandby: isStandby) { continue }
                 return (.rows(try await connection.executeClientScript(statements)), complaints)

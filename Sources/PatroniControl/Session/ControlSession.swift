@@ -20,6 +20,8 @@ final class ControlSession: Sendable {
     private let dcsClients = Mutex<[ScopeAndGroup: any DCSClient]>([:])
     private let citusGroupReadersByScope = Mutex<[String: any CitusGroupReader]>([:])
     private let cachedMemberClient = Mutex<MemberClient?>(nil)
+    /// Whether ``printHintIfMemberName(_:read:group:)`` has run, which a command needs only once.
+    let hasCheckedClusterName = Mutex(false)
 
     init(
         terminal: any Terminal, configuration: PatronictlConfiguration, time: any TimeSource = SystemClock(),
@@ -81,6 +83,7 @@ final class ControlSession: Sendable {
         let dcs = try dcsClient(scope: scope, group: group)
         do throws(DCSError) {
             let cluster = try await dcs.readCluster(by: deadline())
+            await printHintIfMemberName(scope, read: cluster, group: group)
             return ClusterView(scope: scope, cluster: cluster, groupSelection: group.map { .group($0) } ?? .notCitus)
         } catch {
             throw .failed(Self.readFailureMessage(error))

@@ -30,6 +30,7 @@ struct ClusterPoller {
         let dcs = try session.dcsClient(scope: facts.scope, group: group)
         do throws(DCSError) {
             let cluster = try await dcs.readCluster(by: session.deadline(limit))
+            await session.printHintIfMemberName(facts.scope, read: cluster, group: group)
             absentMembers.update(with: cluster, at: session.now)
             facts.absentSince = absentMembers.absentSince
             (facts.cluster, facts.settings) = (cluster, cluster.settings)
@@ -109,13 +110,14 @@ struct ClusterPoller {
             answer.status = .unreachable("\(error)")
             return (answer, WhyReport.Response(member: member.name, kind: .unreachable("\(error)")))
         }
+        // The write comes first, so that the checks for `GET /why` show whether it reaches the replicas.
+        if isLeader || answer.acceptsWrites {
+            answer.writeReport = WriteReport(json: await session.fetchJSON("writes", from: member, within: .seconds(6)))
+        }
         let account = fetchesWhy ? await session.fetchWhyResponse(from: member) : nil
         if let account {
             answer.whyResponse = account.responseBody
             answer.clockAhead = account.memberClockAhead(of: session.now) ?? answer.clockAhead
-        }
-        if isLeader || answer.acceptsWrites {
-            answer.writeReport = WriteReport(json: await session.fetchJSON("writes", from: member, within: .seconds(6)))
         }
         return (answer, account)
     }

@@ -1,5 +1,5 @@
-// Problems that a member reports about itself: a full volume, a deliberate replay delay, or a base backup that keeps
-// failing.
+// Problems that a member reports about itself: a full volume, a deliberate replay delay, a slow start, or a base backup
+// that keeps failing.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -13,14 +13,49 @@ extension Assessment {
     /// The member's `recovery_min_apply_delay`; nil if replay is not delayed.
     func applyDelay(of name: MemberName) -> String? { facts.responses[name]?.whyResponse?["apply_delay"]?.string }
 
-    func fullVolumeProblem(of name: MemberName) -> Problem? {
+    func fullVolumeProblem(of name: MemberName) -> ClusterProblem? {
         directoryOnFullVolume(of: name).map { path in
-            Problem(
-                shortLabel: "disk full", message: "The volume that contains \"\(path)\" on \(name) is full.",
+            ClusterProblem(
+                .diskFull, on: name, shortLabel: "disk full",
+                message: "The volume that contains \"\(path)\" on \(name) is full.",
                 advice: "Free up space or enlarge the volume. Do not delete files in the data directory.",
                 isSevere: true
             )
         }
+    }
+
+    /// Returns the step with which a stopped member is rejoining the cluster.
+    func rejoinProblem(of name: MemberName) -> ClusterProblem? {
+        let page = facts.responses[name]?.whyResponse
+        guard let step = page?["rejoining"]?.string, ReportedMemberProblem(page: page) == nil else { return nil }
+        return ClusterProblem(
+            .replicaStarting, on: name, shortLabel: step == "rewind" ? "rewinding" : "crash recovery",
+            message: step == "rewind"
+                ? "\(name) is being rewound with pg_rewind."
+                : "\(name) is running crash recovery or comparing its timeline with the leader's.",
+            advice: "Do not restart its agent. This can take long on a large database.")
+    }
+
+    /// Returns the stall that the replica or its upstream server has detected.
+    func stallProblem(of name: MemberName) -> ClusterProblem? {
+        facts.responses.keys.sorted().filter { facts.responses[$0]?.statusPage != nil }
+            .flatMap { health(of: $0)?.problems ?? [] }
+            .first { $0.member == name && [.replicationStalled, .replayStalled].contains($0.code) }
+    }
+
+    func lastErrorAdvice(for name: MemberName) -> String? {
+        health(of: name)?.serverError.map { "PostgreSQL's last error: \($0)".withFullStop }
+    }
+
+    /// Advises waiting only while the member's state is new.
+    func waitingAdvice(for name: MemberName) -> String {
+        guard let since = facts.responses[name]?.whyResponse?["state_since"]?.wallTime else {
+            return Self.checkLogIfPersistent(on: name)
+        }
+        let duration = age(of: since, at: name)
+        if duration < .seconds(20) { return "Wait a few seconds." }
+        return "This has lasted \(duration.roundedDescription). "
+            + (lastErrorAdvice(for: name) ?? "Check the PostgreSQL log on \(name).")
     }
 
     /// One line for each delayed replica, so that its lag is not mistaken for a fault.
@@ -32,7 +67,7 @@ extension Assessment {
 
     /// Returns a problem if the member's base backup has failed. The member's state does not show the failure, because
     /// the agent keeps retrying.
-    func cloneProblem(of name: MemberName) -> Problem? {
+    func cloneProblem(of name: MemberName) -> ClusterProblem? {
         guard let reason = facts.responses[name]?.whyResponse?["clone_failure"]?.string else { return nil }
         let advice =
             reason.contains("checksum")
@@ -42,8 +77,9 @@ extension Assessment {
             might have the only intact copy of the page.
             """
             : "Fix the error. The agent retries automatically."
-        return Problem(
-            shortLabel: "clone failed", message: "\(name) could not be cloned: \(reason)".withFullStop, advice: advice,
+        return ClusterProblem(
+            .cloneFailed, on: name, shortLabel: "clone failed",
+            message: "\(name) could not be cloned: \(reason)".withFullStop, advice: advice,
             isSevere: true)
     }
 }

@@ -4,7 +4,7 @@ import PatroniClusterModel
 import PatroniSupport
 
 extension Assessment {
-    package var failoverSlotWarnings: [String] {
+    var failoverSlotWarnings: [String] {
         func capabilities(of name: MemberName) -> HandoverCapabilities? {
             facts.responses[name]?.whyResponse.map(HandoverCapabilities.init)
         }

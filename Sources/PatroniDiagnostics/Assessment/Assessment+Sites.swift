@@ -51,15 +51,6 @@ extension Cluster {
 }
 
 extension Assessment {
-    func addingSiteWarnings(_ plain: Headline) -> Headline {
-        var (headline, warnings) = (plain, facts.cluster.crossSiteWarnings(settings))
-        if headline.level == .good, !warnings.isEmpty {
-            (headline.level, headline.advice) = (.warning, warnings.removeFirst())
-        }
-        headline.details += warnings
-        return headline
-    }
-
     /// The advice if commits block in strict mode because no eligible standby is streaming.
     var missingStandbyAdvice: String {
         guard let site = facts.cluster.leaderMember?.site, [.remoteOnly, .localOnly].contains(settings.crossSiteMode)

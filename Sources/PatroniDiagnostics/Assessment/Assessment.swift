@@ -12,7 +12,7 @@ package struct Assessment: Sendable {
         package var isLeader = false
         /// The member's agent is not responding. Its PostgreSQL might still be running.
         package var isUnreachable = false
-        package var problem: Problem?
+        package var problem: ClusterProblem?
         /// Whether this replica is eligible for promotion if the leader fails.
         package var isFailoverCandidate = false
         /// The larger of the replay lag and the receive lag.
@@ -25,15 +25,6 @@ package struct Assessment: Sendable {
             if isFailingLeader || problem?.isSevere == true { return .bad }
             return problem == nil ? .good : .warning
         }
-    }
-
-    package struct Problem: Sendable, Hashable {
-        /// A label of a few words, shown next to the member's name.
-        package var shortLabel: String
-        /// The problem as a full sentence.
-        package var message: String
-        package var advice: String
-        package var isSevere = false
     }
 
     package let facts: ClusterFacts
@@ -50,7 +41,7 @@ package struct Assessment: Sendable {
     package init(_ facts: ClusterFacts, showsHotkeys: Bool = false) {
         self.facts = facts
         self.showsHotkeys = showsHotkeys
-        let rows = ClusterOverview(cluster: facts.cluster, settings: facts.settings).rows
+        let rows = ClusterOverview(cluster: facts.clusterWithLiveFailures, settings: facts.settings).rows
         let leader = Self.leader(in: facts)
         let leading = rows.first { $0.name == leader }
         members = rows.map { assessMember($0, leader: leading) }
@@ -70,14 +61,15 @@ package struct Assessment: Sendable {
 
     private func absentMember(_ name: MemberName, _ since: WallTime?) -> Member {
         if let leader = Self.leader(in: facts), isStreaming(name, from: leader) {
-            let trouble = Problem(
-                shortLabel: "not in DCS", message: "\(name) is streaming, but is not registered in the DCS.",
+            let trouble = ClusterProblem(
+                .memberMissing, on: name, shortLabel: "not in DCS",
+                message: "\(name) is streaming, but is not registered in the DCS.",
                 advice: "Check that patroni is running on \(name) and can reach the DCS.", isSevere: true)
             return Member(name: name, isUnreachable: true, problem: trouble)
         }
         let length = since.map { (facts.observedAt - $0).roundedDescription }
-        let trouble = Problem(
-            shortLabel: "missing" + (length.map { " for \($0)" } ?? ""),
+        let trouble = ClusterProblem(
+            .memberMissing, on: name, shortLabel: "missing" + (length.map { " for \($0)" } ?? ""),
             message: length.map { "\(name) has been missing from the DCS for \($0)." }
                 ?? "\(name) is missing from the DCS.",
             advice: "Check that its node is up and patroni is running.", isSevere: true)
@@ -85,8 +77,9 @@ package struct Assessment: Sendable {
     }
 
     private func runningMemberWithoutKey(_ name: MemberName) -> Member {
-        let trouble = Problem(
-            shortLabel: "not in DCS", message: "\(name) is running, but is not registered in the DCS.",
+        let trouble = ClusterProblem(
+            .memberMissing, on: name, shortLabel: "not in DCS",
+            message: "\(name) is running, but is not registered in the DCS.",
             advice: "It will register again as soon as it can reach the DCS.")
         return Member(name: name, problem: trouble)
     }
@@ -132,13 +125,14 @@ package struct Assessment: Sendable {
         let isSafe = !settings.isSynchronous || row.role == .syncStandby || row.role == .quorumStandby
         // A replica remains a failover candidate if its replay is paused, because promotion replays all received WAL.
         // It also remains one if it is not streaming but its lag is within `maximum_lag_on_failover`.
-        let isHarmless = response?.isReplayPaused == true || isWithinMaximumLag(row)
+        let isHarmless = member.problem?.code == .replayStalled || isWithinMaximumLag(row)
         // A delayed replica that is not streaming has no reported problem, but can still lag too much to be promoted.
         let isStalled = applyDelay(of: row.name) != nil && row.state != "streaming" && !isWithinMaximumLag(row)
         let isFit = member.problem == nil && !isStalled || isHarmless && member.problem?.isSevere == false
         let isOutdated = row.timeline.map { own in leader?.timeline.map { own < $0 } ?? false } ?? false
+        let isConnected = !member.isUnreachable && (facts.dcsError != nil || !hasLostDCS(member))
         member.isFailoverCandidate =
-            isFit && !isOutdated && !member.isUnreachable && mayLead && isSafe && facts.cluster.unreadablePlanKey == nil
+            isFit && !isOutdated && isConnected && mayLead && isSafe && facts.cluster.unreadablePlanKey == nil
         return member
     }
 
@@ -152,11 +146,12 @@ package struct Assessment: Sendable {
 
     /// Returns the problem of a replica, or nil if it is healthy.
     private func replicaProblem(of row: ClusterOverview.Row, leader: ClusterOverview.Row?, member: Member)
-        -> Problem?
+        -> ClusterProblem?
     {
         let name = row.name
         if member.isUnreachable { return unreachableProblem(of: name, leader) }
         if let trouble = fullVolumeProblem(of: name) ?? cloneProblem(of: name) ?? rebuildProblem(of: row)
+            ?? rejoinProblem(of: name)
             ?? problem(withState: row)
         {
             return trouble
@@ -164,14 +159,15 @@ package struct Assessment: Sendable {
         let isDelayed = applyDelay(of: name) != nil
         // A replica that is not streaming reports the timeline of its last restart point, which can be much older.
         if row.state == "streaming", !isDelayed, let own = row.timeline, let theirs = leader?.timeline, own < theirs {
-            return Problem(
-                shortLabel: "still on timeline \(own)", message: "\(name) is still on timeline \(own).",
+            return ClusterProblem(
+                .outdatedTimeline, on: name, shortLabel: "still on timeline \(own)",
+                message: "\(name) is still on timeline \(own).",
                 advice: "If this lasts longer than a few seconds, run \"patronictl why\".")
         }
         if facts.responses[name]?.isReplayPaused == true {
             let lag = member.lag.map { $0 > .zero ? " (lag: \($0.humanReadable))" : "" } ?? ""
-            return Problem(
-                shortLabel: "replay paused",
+            return ClusterProblem(
+                .replayStalled, on: name, shortLabel: "replay paused",
                 message: "WAL replay is paused on \(name)\(lag), so its queries return stale data.",
                 advice: "To resume replay, run \"SELECT pg_wal_replay_resume()\" on \(name).")
         }
@@ -182,13 +178,15 @@ package struct Assessment: Sendable {
         // It is normal for a delayed replica not to stream. After a restart or a timeline switch, PostgreSQL streams
         // only when it has replayed the WAL that it already has.
         if isDelayed, lacksStream, reason == nil { return nil }
+        if !lacksStream, let stall = stallProblem(of: name) { return stall }
         // Report excessive lag only if the replica gives no reason for not streaming. Such a reason is the more useful
         // diagnosis.
-        if reason == nil, let lag = row.progress?.furthest.lag, settings.maximumLagOnFailover > .zero,
+        if reason == nil, lastErrorAdvice(for: name) == nil, let lag = row.progress?.furthest.lag,
+            settings.maximumLagOnFailover > .zero,
             lag > settings.maximumLagOnFailover
         {
-            return Problem(
-                shortLabel: "lag too high",
+            return ClusterProblem(
+                .replicationLag, on: name, shortLabel: "lag too high",
                 message:
                     "The replication lag of \(name) is \(lag.humanReadable), which exceeds maximum_lag_on_failover.",
                 advice: "If \(name) does not catch up, check its storage and network.")
@@ -196,19 +194,21 @@ package struct Assessment: Sendable {
         guard lacksStream else { return nil }
         let brief = row.state == "in archive recovery" ? "in archive recovery" : "not streaming"
         guard let reason else {
-            return Problem(
-                shortLabel: brief, message: "\(name) is not streaming.",
-                advice: Self.checkLogIfPersistent(on: name))
+            return ClusterProblem(
+                .notStreaming, on: name, shortLabel: brief, message: "\(name) is not streaming.",
+                advice: lastErrorAdvice(for: name) ?? Self.checkLogIfPersistent(on: name))
         }
         if let (why, cure) = reinitAdvice(
             for: name, in: reason.mostSpecificMessage, needsReinit: reason.specificMessageRequiresReinit)
         {
-            return Problem(
-                shortLabel: "needs reinit", message: "\(name) is not streaming: \(why)".withFullStop, advice: cure)
+            return ClusterProblem(
+                .needsReinit, on: name, shortLabel: "needs reinit",
+                message: "\(name) is not streaming: \(why)".withFullStop, advice: cure)
         }
         let isLogin = reason.text.firstRange(of: "password authentication failed") != nil
-        return Problem(
-            shortLabel: brief, message: "\(name) is not streaming: \(reason.mostSpecificMessage)".withFullStop,
+        return ClusterProblem(
+            .notStreaming, on: name, shortLabel: brief,
+            message: "\(name) is not streaming: \(reason.mostSpecificMessage)".withFullStop,
             advice: isLogin
                 ? "Make sure that postgresql.authentication.replication on \(name) matches the role's password."
                 : "Fix the error to resume replication.")
@@ -222,42 +222,46 @@ package struct Assessment: Sendable {
         facts.responses[leader]?.streamingReplicas.contains { MemberName($0.name).matches(name) } ?? false
     }
 
-    private func unreachableProblem(of name: MemberName, _ leader: ClusterOverview.Row?) -> Problem {
+    private func unreachableProblem(of name: MemberName, _ leader: ClusterOverview.Row?) -> ClusterProblem {
         if let leader, isStreaming(name, from: leader.name) {
-            return Problem(
-                shortLabel: "agent not responding",
+            return ClusterProblem(
+                .memberUnreachable, on: name, shortLabel: "agent not responding",
                 message: "The agent on \(name) is not responding, but PostgreSQL is still streaming.",
                 advice: "Check the patroni service on \(name).", isSevere: true)
         }
-        return Problem(
-            shortLabel: "not responding", message: "\(name) is not responding.",
+        return ClusterProblem(
+            .memberUnreachable, on: name, shortLabel: "not responding", message: "\(name) is not responding.",
             advice: "Check that its node is up and patroni is running.", isSevere: true)
     }
 
-    private func rebuildProblem(of row: ClusterOverview.Row) -> Problem? {
+    private func rebuildProblem(of row: ClusterOverview.Row) -> ClusterProblem? {
         row.rebuild.map {
-            Problem(
-                shortLabel: "rebuilding, \($0.percentage)%", message: "\(row.name) is being rebuilt: \($0).",
+            ClusterProblem(
+                .replicaRebuilding, on: row.name, shortLabel: "rebuilding, \($0.percentage)%",
+                message: "\(row.name) is being rebuilt: \($0).",
                 advice: "Wait for the rebuild to finish.")
         }
     }
 
-    private func problem(withState row: ClusterOverview.Row) -> Problem? {
+    private func problem(withState row: ClusterOverview.Row) -> ClusterProblem? {
         let name = row.name
         switch MemberState(rawValue: row.state) {
         case .creatingReplica, .initializing, .runningCustomBootstrap:
-            return Problem(
-                shortLabel: "initializing", message: "\(name) is being initialized.",
+            return ClusterProblem(
+                .replicaRebuilding, on: name, shortLabel: "initializing", message: "\(name) is being initialized.",
                 advice: "Wait for the base backup or bootstrap to finish.")
         case .starting, .startingAfterCustomBootstrap, .restarting, .stopping:
             if let reason = postgresFailureReason(of: name) { return startFailureProblem(of: name, reason: reason) }
-            return Problem(shortLabel: row.state, message: "\(name) is \(row.state).", advice: "Wait a few seconds.")
+            return ClusterProblem(
+                .replicaStarting, on: name, shortLabel: row.state, message: "\(name) is \(row.state).",
+                advice: waitingAdvice(for: name))
         case .stopped, .crashed, .startFailed, .restartFailed, .stopFailed, .initdbFailed, .customBootstrapFailed:
             if let reason = postgresFailureReason(of: name) {
                 return startFailureProblem(of: name, reason: reason, state: row.state)
             }
-            return Problem(
-                shortLabel: row.state, message: "PostgreSQL on \(name) \(Self.statePhrase(row.state)).",
+            return ClusterProblem(
+                .replicaDown, on: name, shortLabel: row.state,
+                message: "PostgreSQL on \(name) \(Self.statePhrase(row.state)).",
                 advice: row.state == "stopped"
                     ? Self.checkLogIfPersistent(on: name)
                     : "Check the PostgreSQL log on \(name).",
@@ -268,15 +272,16 @@ package struct Assessment: Sendable {
 
     private func startFailureProblem(
         of name: MemberName, reason: String, state: String = MemberState.startFailed.rawValue
-    ) -> Problem {
+    ) -> ClusterProblem {
         let summary = "PostgreSQL on \(name) \(Self.statePhrase(state))"
         let needsReinit = ReportedMemberProblem(page: facts.responses[name]?.whyResponse)?.needsReinit == true
         if let (why, cure) = reinitAdvice(for: name, in: reason, needsReinit: needsReinit) {
-            return Problem(
-                shortLabel: "needs reinit", message: "\(summary): \(why)".withFullStop, advice: cure, isSevere: true)
+            return ClusterProblem(
+                .needsReinit, on: name, shortLabel: "needs reinit", message: "\(summary): \(why)".withFullStop,
+                advice: cure, isSevere: true)
         }
-        return Problem(
-            shortLabel: state, message: "\(summary): \(reason)".withFullStop,
+        return ClusterProblem(
+            .replicaDown, on: name, shortLabel: state, message: "\(summary): \(reason)".withFullStop,
             advice: "Fix the error. The agent will then start PostgreSQL automatically.", isSevere: true)
     }
 
@@ -337,7 +342,7 @@ extension Assessment {
     }
 
     /// Returns how long ago `time` was. `time` is measured on the member's clock.
-    private func age(of time: WallTime, at name: MemberName) -> Duration {
+    func age(of time: WallTime, at name: MemberName) -> Duration {
         facts.observedAt + (facts.responses[name]?.clockAhead ?? .zero) - time
     }
 }

@@ -46,38 +46,30 @@ package struct BackupReport: Sendable, Hashable {
 }
 
 extension Assessment {
-    /// Adds the members' backup reports to the cluster's status summary. If the cluster is otherwise healthy, the first
-    /// problem makes it a warning and replaces the advice.
-    func addingBackupStatus(_ plain: Headline) -> Headline {
-        var (headline, problems, summaries) = (plain, [String](), [String]())
+    var backupProblems: [String] {
         let isManaged = facts.cluster.configuration?.values["backup"]?["repository"]?.string?.isEmpty == false
-        for member in reachableMembers {
+        return reachableMembers.flatMap { member -> [String] in
             let response = facts.responses[member.name]
             if let report = response?.whyResponse?["backup"] {
-                problems += (report["problems"]?.array ?? []).compactMap(\.string)
-                if let summary = report["summary"]?.string { summaries.append(summary) }
-                if let copy = report["copy"]?.string {
-                    summaries.append(
-                        "\(member.name) has a restored copy in \"\(copy)\". To delete it, run \"patronictl restore --delete-copy\"."
-                    )
-                }
-            } else if isManaged, response?.whyResponse != nil || response?.statusPage?["program"] == nil {
-                problems.append(
-                    """
-                    \(member.name) ignores the backup settings, so it does not archive WAL as a primary. Upgrade its \
-                    agent, or check its log for an invalid setting.
-                    """)
+                return (report["problems"]?.array ?? []).compactMap(\.string)
             }
+            guard isManaged, response?.whyResponse != nil || response?.statusPage?["program"] == nil else { return [] }
+            return [
+                """
+                \(member.name) ignores the backup settings, so it does not archive WAL as a primary. Upgrade its \
+                agent, or check its log for an invalid setting.
+                """
+            ]
         }
-        if facts.cluster.currentRestore != nil, let leader = facts.cluster.leaderName {
-            for (slot, problem) in facts.responses[leader]?.statusPage?["slot_problems"]?.object?.pairs ?? [] {
-                problems.append("Replication slot \"\(slot)\" on \(leader) \(problem.string ?? "")".withFullStop)
+    }
+
+    var backupSummaries: [String] {
+        reachableMembers.flatMap { member -> [String] in
+            let report = facts.responses[member.name]?.whyResponse?["backup"]
+            let copy = report?["copy"]?.string.map {
+                "\(member.name) has a restored copy in \"\($0)\". To delete it, run \"patronictl restore --delete-copy\"."
             }
+            return [report?["summary"]?.string, copy].compactMap(\.self)
         }
-        if headline.level == .good, !problems.isEmpty {
-            (headline.level, headline.advice) = (.warning, problems.removeFirst())
-        }
-        headline.details += problems + (headline.level == .bad ? [] : summaries)
-        return headline
     }
 }

@@ -35,6 +35,21 @@ package struct ClusterFacts: Sendable {
     }
 }
 
+extension ClusterFacts {
+    /// The cluster with the failures that the replicas' agents report. A member key can be `loop_wait` old.
+    var clusterWithLiveFailures: Cluster {
+        var updated = cluster
+        for (index, member) in cluster.members.enumerated() where member.role == .replica && member.state == .running {
+            guard let response = responses[member.name], let page = response.statusPage, response.role == .replica,
+                MemberHealth(page: response.whyResponse) != nil
+            else { continue }
+            updated.members[index].state = page["state"]?.string.flatMap(MemberState.init(rawValue:)) ?? member.state
+            if page["replication_state"]?.string == nil { updated.members[index].replicationState = nil }
+        }
+        return updated
+    }
+}
+
 /// The leader's lease: how long it can remain the leader without renewing the leader lock.
 package struct ObservedLeaderLease: Sendable, Hashable {
     package var holder: MemberName

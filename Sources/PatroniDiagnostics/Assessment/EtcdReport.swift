@@ -64,28 +64,12 @@ extension Assessment {
         }.sorted { $0.at > $1.at }
     }
 
-    /// Adds etcd's problems and summary to the cluster's status summary. If the cluster is otherwise healthy, the first
-    /// etcd problem makes it a warning and replaces the advice.
-    func addingEtcdStatus(_ plain: Headline) -> Headline {
-        var (headline, problems) = (plain, [String]())
-        let reports = etcdReports
+    var etcdProblems: [String] {
         var seen: Set<String> = []
-        for trouble in reports.flatMap(\.problems) where seen.insert(Self.removingParenthesis(trouble)).inserted {
-            problems.append(trouble)
-        }
-        // If writes are failing, etcd's summary would only distract from the cause.
-        if headline.level == .bad {
-            // Repairing etcd does not make a member eligible for promotion.
-            let prefix = headline.advice == Self.noPromotableMemberAdvice ? "Separate problem: " : ""
-            headline.details += problems.map { prefix + $0 }
-            return headline
-        }
-        if headline.level == .good, !problems.isEmpty {
-            (headline.level, headline.advice) = (.warning, problems.removeFirst())
-        }
-        headline.details += problems + reports.map(\.summary).filter { !$0.isEmpty }.prefix(1)
-        return headline
+        return etcdReports.flatMap(\.problems).filter { seen.insert(Self.removingParenthesis($0)).inserted }
     }
+
+    var etcdSummary: [String] { Array(etcdReports.map(\.summary).filter { !$0.isEmpty }.prefix(1)) }
 
     /// Returns the message without its details in parentheses, which differ between nodes that report the same problem.
     private static func removingParenthesis(_ message: String) -> String {

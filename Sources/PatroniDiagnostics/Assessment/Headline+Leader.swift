@@ -8,7 +8,7 @@ extension Assessment {
     // MARK: Leader availability
 
     static let leaderAvailabilityRules = [
-        HeadlineRule("leader-is-silent") { assessment in
+        HeadlineRule(.leaderUnreachable) { assessment in
             guard let leader = assessment.leader, leader.isUnreachable else { return nil }
             let waits = !assessment.settings.isPaused && !assessment.failoverCandidates.isEmpty
             let loss = """
@@ -20,13 +20,13 @@ extension Assessment {
                 assessment.failoverAdvice(for: leader),
                 details: waits && !assessment.settings.isSynchronous ? [loss] : [], adviceNeedsLeaseCountdown: waits)
         },
-        HeadlineRule("leader-is-being-asked") { assessment in
+        HeadlineRule(.checkFailed) { assessment in
             guard let leader = assessment.leader, assessment.facts.responses[leader.name] == nil else { return nil }
             return Headline(
                 .unknown, "Write status unknown. Waiting for the first response from the leader \(leader.name).",
                 "Wait a few seconds.")
         },
-        HeadlineRule("leader-has-stepped-down") { assessment in
+        HeadlineRule(.dcsUnreachable) { assessment in
             guard let leader = assessment.leader, !assessment.settings.isStandbyCluster, assessment.hasLostDCS(leader),
                 assessment.facts.responses[leader.name]?.acceptsWrites == false
             else { return nil }
@@ -38,7 +38,7 @@ extension Assessment {
                     : assessment.failoverAdvice(for: leader),
                 adviceNeedsLeaseCountdown: !isFinal && !assessment.settings.isPaused)
         },
-        HeadlineRule("postgres-is-down") { assessment in
+        HeadlineRule(.leaderDown) { assessment in
             guard let leader = assessment.leader else { return nil }
             var state = leader.overviewRow?.state ?? ""
             if ["running", "streaming", "in archive recovery"].contains(state) { return nil }
@@ -49,23 +49,25 @@ extension Assessment {
                 ? assessment.failoverAdvice(for: leader)
                 : assessment.fullVolumeProblem(of: leader.name).map { "\($0.message) \($0.advice)" }
                     ?? (reason == nil
-                        ? Assessment.checkLogIfPersistent(on: leader.name)
+                        ? assessment.lastErrorAdvice(for: leader.name)
+                            ?? Assessment.checkLogIfPersistent(on: leader.name)
                         : "Fix the error below. The agent will then start PostgreSQL automatically.")
             return Headline(
                 .bad,
                 "Writes unavailable. PostgreSQL on the leader \(leader.name) \(Assessment.statePhrase(state)).",
                 todo, details: reason.map { [$0] } ?? [])
         },
-        HeadlineRule("leader-takes-over") { assessment in
+        HeadlineRule(.promotionInProgress) { assessment in
             guard let leader = assessment.leader, !assessment.settings.isStandbyCluster,
                 assessment.facts.responses[leader.name]?.role == .replica
             else { return nil }
             let failures = assessment.promotionFailureMessages
             return Headline(
                 .bad, "Writes unavailable. \(leader.name) is being promoted.",
-                failures.isEmpty ? "Wait a few seconds." : Assessment.failedPromotionAdvice, details: failures)
+                failures.isEmpty ? assessment.waitingAdvice(for: leader.name) : Assessment.failedPromotionAdvice,
+                details: failures)
         },
-        HeadlineRule("standby-cluster-receives-nothing") { assessment in
+        HeadlineRule(.standbyClusterNotReceiving) { assessment in
             guard let leader = assessment.leader, assessment.settings.isStandbyCluster,
                 let page = assessment.facts.responses[leader.name]?.statusPage, page["replication_state"]?.string == nil
             else { return nil }
@@ -92,7 +94,7 @@ extension Assessment {
     // MARK: Write availability
 
     static let writeAvailabilityRules = [
-        HeadlineRule("no-new-client-gets-in") { assessment in
+        HeadlineRule(.connectionsRefused) { assessment in
             guard let (leader, report) = assessment.leaderWriteReport else { return nil }
             switch report.outcome {
             case .timedOut(let why):
@@ -108,14 +110,14 @@ extension Assessment {
             default: return nil
             }
         },
-        HeadlineRule("agent-may-not-log-in") { assessment in
+        HeadlineRule(.agentLoginRefused) { assessment in
             guard let (leader, report) = assessment.leaderWriteReport, case .loginRefused(let why) = report.outcome
             else { return nil }
             return Headline(
                 .unknown, "Write status unknown. The agent cannot log in to PostgreSQL on \(leader).",
                 "\(ConnectionErrorAdvice.forAgentLoginError(why)) PostgreSQL error: \(why)")
         },
-        HeadlineRule("read-only") { assessment in
+        HeadlineRule(.readOnly) { assessment in
             guard let (leader, report) = assessment.leaderWriteReport, case .readOnly(let setting) = report.outcome
             else { return nil }
             return Headline(
@@ -126,7 +128,7 @@ extension Assessment {
                 """
             )
         },
-        HeadlineRule("commits-wait") { assessment in
+        HeadlineRule(.commitsBlocked) { assessment in
             guard let (leader, report) = assessment.leaderWriteReport, report.outcome == .unconfirmedByStandbys else {
                 return nil
             }
@@ -135,7 +137,7 @@ extension Assessment {
                 assessment.blockedCommitAdvice(of: report, leader)
             )
         },
-        HeadlineRule("strict-without-standby") { assessment in
+        HeadlineRule(.commitsBlocked) { assessment in
             guard let leader = assessment.leader, assessment.settings.isSynchronousModeStrict,
                 assessment.lacksSynchronousStandby,
                 assessment.leaderWriteReport?.report.outcome != .written
@@ -179,7 +181,7 @@ extension Assessment {
     }
 
     /// Whether synchronous replication is enabled but no reachable replica is synchronous.
-    private var lacksSynchronousStandby: Bool {
+    var lacksSynchronousStandby: Bool {
         settings.isSynchronous
             && !members.contains { member in
                 !member.isUnreachable
@@ -227,106 +229,41 @@ extension Assessment {
             : "Writes OK. Leader: \(leader.name)."
     }
 
-    static let warningRules = [
-        HeadlineRule("plan-is-unreadable") { assessment in
-            assessment.facts.cluster.unreadablePlanMessage.map { problem in
-                Headline(
-                    .warning, assessment.healthySummary,
-                    "No replica can be promoted, because \(problem). See \"Unreadable keys\" in cluster-operations.md."
-                )
-            }
-        },
-        HeadlineRule("store-is-not-seen") { assessment in
-            guard let leader = assessment.leader else { return nil }
-            if assessment.hasLostDCS(leader) {
-                return Headline(
-                    .warning, assessment.healthySummary,
-                    """
-                    \(leader.name) cannot reach the DCS. Restore the connection. Otherwise writes will stop before \
-                    the leader lock expires
-                    """,
-                    adviceNeedsLeaseCountdown: true)
-            }
-            guard let trouble = assessment.facts.dcsError else { return nil }
-            return Headline(
-                .warning, assessment.healthySummary,
-                "This host cannot reach the DCS, so the information below might be out of date: \(trouble)")
-        },
-        HeadlineRule("leader-volume-is-full") { assessment in
-            guard let leader = assessment.leader, let trouble = assessment.fullVolumeProblem(of: leader.name) else {
-                return nil
-            }
-            return Headline(.warning, assessment.healthySummary, "\(trouble.message) \(trouble.advice)")
-        },
-        HeadlineRule("maintenance-mode") { assessment in
-            guard let leader = assessment.leader, assessment.settings.isPaused else { return nil }
-            return Headline(
-                .warning, assessment.healthySummary,
-                """
-                Maintenance mode is on, so there is no automatic failover if \(leader.name) fails. Turn it off when \
-                the maintenance is complete\(assessment.actionHint(hotkey: "p", command: "resume")).
-                """
-            )
-        },
-        HeadlineRule("replicas-are-ill") { assessment in
-            let others = assessment.members.filter { !$0.isLeader }
-            let problems = others.compactMap(\.problem).sorted { $0.isSevere && !$1.isSevere }
-            guard let leader = assessment.leader, let first = problems.first else { return nil }
-            let none =
-                assessment.failoverCandidates.isEmpty ? "No replica can be promoted if \(leader.name) fails. " : ""
-            let some = assessment.failoverCandidates.isEmpty ? "" : " \(assessment.failoverCandidatesText)"
-            if problems.count == 1 {
-                return Headline(.warning, assessment.healthySummary, "\(none)\(first.message) \(first.advice)\(some)")
-            }
-            return Headline(
-                .warning, assessment.healthySummary,
-                "\(none)\(problems.count) of \(others.count) replicas are unhealthy.\(some)",
-                details: problems.prefix(5).map { "\($0.message) \($0.advice)" })
-        },
-        HeadlineRule("no-successor") { assessment in
-            guard let leader = assessment.leader, assessment.failoverCandidates.isEmpty else { return nil }
-            if assessment.members.count == 1 {
-                return Headline(
-                    .good, assessment.healthySummary,
-                    "No action needed. The cluster has no replicas, so failover is not possible.")
-            }
-            if assessment.delayedReplicaNotes.count == assessment.members.count - 1 {
-                return Headline(
-                    .warning, assessment.healthySummary,
-                    """
-                    No replica can be promoted if \(leader.name) fails. All replicas are delayed. Add a replica \
-                    without recovery_min_apply_delay.
-                    """,
-                    details: assessment.delayedReplicaNotes)
-            }
-            let why =
-                assessment.lacksSynchronousStandby
-                ? """
-                There is no synchronous standby. If this lasts longer than a few seconds, remove the nosync tag \
-                from a replica
-                """
-                : "The replicas' tags prevent promotion. Remove the nofailover tag from a replica, or add a replica"
-            return Headline(
-                .warning, assessment.healthySummary, "No replica can be promoted if \(leader.name) fails. \(why).")
-        },
-        HeadlineRule("restart-is-due") { assessment in
-            let names = assessment.members.filter { $0.overviewRow?.pendingRestart == true }.map(\.name.text)
-            if names.isEmpty { return nil }
-            let command = "restart \(assessment.facts.scope) --rolling --pending"
-            return Headline(
-                .good, assessment.healthySummary,
-                """
-                Pending restart on \(names.joinedAsList("and")). Restart when convenient to apply the changed \
-                settings\(assessment.actionHint(hotkey: "r", command: command)).
-                """
-            )
-        },
-        HeadlineRule("all-is-well") { assessment in
-            assessment.leader.map { _ in
-                Headline(
-                    .good, assessment.healthySummary, "No action needed. \(assessment.failoverCandidatesText)",
-                    details: assessment.delayedReplicaNotes)
-            }
-        },
-    ]
+    var leaderWithoutDCSHeadline: Headline? {
+        guard let leader, hasLostDCS(leader) else { return nil }
+        return Headline(
+            .warning, healthySummary,
+            """
+            \(leader.name) cannot reach the DCS. Restore the connection. Otherwise writes will stop before the leader \
+            lock expires
+            """,
+            adviceNeedsLeaseCountdown: true)
+    }
+
+    func headlineWhileWritesWork(_ problems: [ClusterProblem]) -> Headline {
+        guard let first = problems.first else {
+            let failover =
+                members.count == 1
+                ? "The cluster has no replicas, so failover is not possible." : failoverCandidatesText
+            return Headline(.good, healthySummary, "\(reassurance) \(failover)", details: delayedReplicaNotes)
+        }
+        let replicas = replicaProblems
+        guard first == replicas.first else {
+            let level: Headline.Level = first.severity == .info ? .good : .warning
+            return Headline(level, healthySummary, first.text, details: delayedReplicaNotes)
+        }
+        let none = problems.first { $0.code == .noFailoverCandidate }.map { "\($0.message) " } ?? ""
+        let some = failoverCandidates.isEmpty ? "" : " \(failoverCandidatesText)"
+        let text =
+            replicas.count == 1 ? first.text : "\(replicas.count) of \(members.count - 1) replicas are unhealthy."
+        return Headline(.warning, healthySummary, none + text + some)
+    }
+
+    /// "No action needed" requires that every member has run its checks.
+    private var reassurance: String {
+        let unchecked = members.filter { health(of: $0.name) == nil }.map(\.name.text)
+        if unchecked.isEmpty { return "No action needed." }
+        return
+            "No problem was found, but \(unchecked.joinedAsList("and")) reported no checks (as with Patroni or an older release)."
+    }
 }

@@ -38,24 +38,48 @@ package struct Headline: Sendable, Hashable {
 
 /// A rule that produces a headline if the cluster is in a particular state.
 struct HeadlineRule: Sendable {
-    let name: String
+    let code: ProblemCode
     let evaluate: @Sendable (Assessment) -> Headline?
 
-    init(_ name: String, _ evaluate: @escaping @Sendable (Assessment) -> Headline?) {
-        self.name = name
+    init(_ code: ProblemCode, _ evaluate: @escaping @Sendable (Assessment) -> Headline?) {
+        self.code = code
         self.evaluate = evaluate
     }
 }
 
 extension Assessment {
-    package var headline: Headline {
+    /// The condition that determines whether clients can write, unless they can and will continue to.
+    var outage: (code: ProblemCode, headline: Headline)? {
         for rule in Self.rules {
-            if let headline = rule.evaluate(self) {
-                let detailed = addingVirtualIPStatus(addingOperationStatus(headline))
-                return addingBackupStatus(addingEtcdStatus(addingSiteWarnings(detailed)))
-            }
+            if let headline = rule.evaluate(self) { return (rule.code, headline) }
         }
-        return Headline(.unknown, "Write status unknown.", "Run \"patronictl why\" for details.")
+        return nil
+    }
+
+    /// Presents ``problems``: the most important one in the advice, and the others in the details.
+    package var headline: Headline {
+        let standing = standingProblems
+        var headline = outage?.headline ?? headlineWhileWritesWork(standing)
+        let shown = ([headline.message, headline.advice] + headline.details).joined(separator: " ")
+        let isFailing = headline.level == .bad
+        for problem in standing where shown.firstRange(of: problem.message.dropLast()) == nil {
+            // An outage's details describe each member that cannot be promoted in their own words.
+            if isFailing, let name = problem.member?.text, replicaProblems.contains(problem),
+                headline.details.contains(where: { $0.split(separator: " ").contains(name[...]) })
+            {
+                continue
+            }
+            if problem.code == .maintenanceMode, shown.lowercased().firstRange(of: "maintenance mode") != nil {
+                continue
+            }
+            // Repairing etcd does not make a member eligible for promotion.
+            let isSeparate = problem.code == .etcd && headline.advice == Self.noPromotableMemberAdvice
+            headline.details.append((isSeparate ? "Separate problem: " : "") + problem.text)
+        }
+        if let commandStatus, !facts.cluster.hasUnreadableClaim { headline.details.insert(commandStatus, at: 0) }
+        // If writes are failing, these summaries would only distract from the cause.
+        headline.details += virtualIPSummary.holders + (isFailing ? [] : etcdSummary + backupSummaries)
+        return headline
     }
 
     /// Returns the headline with the remaining lease time filled in, for output that is not refreshed. If the leader
@@ -73,14 +97,14 @@ extension Assessment {
     /// The rules in order of precedence. The first match wins. Conditions that block writes come before warnings.
     static let rules: [HeadlineRule] =
         [
-            HeadlineRule("nothing-known") { assessment in
+            HeadlineRule(.clusterUnreachable) { assessment in
                 assessment.members.isEmpty ? assessment.noMembersHeadline : nil
             },
-            HeadlineRule("no-agent-answers") { assessment in
+            HeadlineRule(.clusterUnreachable) { assessment in
                 assessment.reachableMembers.isEmpty ? assessment.agentsUnreachableHeadline : nil
             },
-            HeadlineRule("store-is-gone") { assessment in assessment.isDCSDown ? assessment.dcsDownHeadline : nil },
-            HeadlineRule("major-upgrade-stalled") { assessment in
+            HeadlineRule(.dcsUnreachable) { assessment in assessment.isDCSDown ? assessment.dcsDownHeadline : nil },
+            HeadlineRule(.operationBlocksWrites) { assessment in
                 guard let plan = assessment.facts.cluster.upgrade, plan.step == .activateNewDatabase,
                     plan.problem != nil
                 else {
@@ -90,37 +114,30 @@ extension Assessment {
                     .bad, "Writes unavailable. The upgrade to PostgreSQL \(plan.targetVersion) is stalled.",
                     "Fix the error below. The upgrade will then resume automatically.", details: [plan.statusMessage])
             },
-            HeadlineRule("restore-switch") { $0.restoreSwitchHeadline },
-            HeadlineRule("nobody-leads") { assessment in assessment.leader == nil ? assessment.noLeaderHeadline : nil },
-            HeadlineRule("major-upgrade") { assessment in
-                guard let plan = assessment.facts.cluster.upgrade, plan.isInProgress else { return nil }
-                if !plan.blocksWrites,
-                    assessment.facts.responses.values.contains(where: { $0.writeReport?.isBlocked == true })
-                {
-                    return nil
-                }
-                let writes = plan.blocksWrites ? "Writes blocked" : "Writes OK"
-                return Headline(
-                    plan.blocksWrites ? .bad : .warning,
-                    "\(writes). An upgrade to PostgreSQL \(plan.targetVersion) is in progress.",
-                    "\(plan.statusMessage.withFullStop) To follow the progress, run \"patronictl upgrade --continue\".")
-            },
-        ] + leaderAvailabilityRules + writeAvailabilityRules
-        + [HeadlineRule("restore") { $0.restoreHeadline }] + warningRules
+            HeadlineRule(.operationBlocksWrites) { $0.restoreSwitchHeadline },
+            HeadlineRule(.noLeader) { assessment in assessment.leader == nil ? assessment.noLeaderHeadline : nil },
+            HeadlineRule(.operationBlocksWrites) { $0.upgradeHeadline(blocksWrites: true) },
+            HeadlineRule(.operationInProgress) { $0.upgradeHeadline(blocksWrites: false) },
+        ] + leaderAvailabilityRules + writeAvailabilityRules + [
+            HeadlineRule(.operationInProgress) { $0.restoreHeadline },
+            HeadlineRule(.dcsUnreachable) { $0.leaderWithoutDCSHeadline },
+        ]
 
-    /// Adds the operation that a command is running. Restores and upgrades have headlines of their own.
-    private func addingOperationStatus(_ plain: Headline) -> Headline {
+    private func upgradeHeadline(blocksWrites: Bool) -> Headline? {
+        guard let plan = facts.cluster.upgrade, plan.isInProgress, plan.blocksWrites == blocksWrites,
+            blocksWrites || !facts.responses.values.contains(where: { $0.writeReport?.isBlocked == true })
+        else { return nil }
+        return Headline(
+            blocksWrites ? .bad : .warning,
+            "Writes \(blocksWrites ? "blocked" : "OK"). An upgrade to PostgreSQL \(plan.targetVersion) is in progress.",
+            "\(plan.statusMessage.withFullStop) To follow the progress, run \"patronictl upgrade --continue\".")
+    }
+
+    /// The operation that a command is running. Restores and upgrades have headlines of their own.
+    var commandStatus: String? {
         let cluster = facts.cluster
-        guard cluster.plansInProgress.isEmpty, cluster.unreadablePlanKey == nil, let status = cluster.operationStatus
-        else { return plain }
-        var headline = plain
-        if cluster.hasUnreadableClaim, plain.level == .good {
-            headline.level = .warning
-            headline.advice = "\(status). See \"Unreadable keys\" in cluster-operations.md."
-        } else {
-            headline.details.insert(status.withFullStop, at: 0)
-        }
-        return headline
+        return cluster.plansInProgress.isEmpty && cluster.unreadablePlanKey == nil
+            ? cluster.operationStatus?.withFullStop : nil
     }
 
     // MARK: Helpers for the rules

@@ -181,15 +181,4 @@ extension Assessment {
         return VirtualIPSummary(
             reports: responses.mapValues { VirtualIPReport($0.whyResponse?["virtual_ip"]) }, cluster: facts.cluster)
     }
-
-    /// Adds the holder and the problems of the virtual IP. A problem turns a healthy status into a warning.
-    func addingVirtualIPStatus(_ plain: Headline) -> Headline {
-        let summary = virtualIPSummary
-        var (headline, problems) = (plain, summary.problems)
-        if headline.level == .good, !problems.isEmpty {
-            (headline.level, headline.advice) = (.warning, problems.removeFirst())
-        }
-        headline.details += problems + summary.holders
-        return headline
-    }
 }

@@ -48,6 +48,7 @@ package struct FailureReadiness: Sendable, Hashable {
     /// The replication slots that are missing or unusable on a member. Their consumers could not continue on that
     /// member after a failover.
     package var unusableSlots: [Problem] = []
+    package var clusterProblems: [ClusterProblem] = []
     package var verdict: Verdict
 
     /// Sites are checked only if `includesSites` is true and the members are in more than one.
@@ -86,43 +87,46 @@ package struct FailureReadiness: Sendable, Hashable {
         }
     }
 
-    /// Downgrades the verdict if the cluster is currently unhealthy or its health is unknown, regardless of the failure
-    /// forecasts.
-    package mutating func apply(_ headline: Headline) {
-        switch headline.level {
-        case .good, .warning: return
-        case .unknown: if verdict == .ready { verdict = .unknown }
-        case .bad: if currentProblem == nil { verdict = .notReady }
+    /// Adds the cluster's current problems, which can downgrade the verdict regardless of the failure forecasts.
+    package mutating func apply(_ assessment: Assessment, at now: WallTime) {
+        clusterProblems = assessment.problems
+        let headline = assessment.headline(at: now)
+        if headline.level == .bad || headline.level == .unknown {
+            if headline.level == .bad, currentProblem == nil { verdict = .notReady }
+            if headline.level == .unknown, verdict == .ready { verdict = .unknown }
+            currentProblem = Problem(headline)
+            return
         }
-        currentProblem = Problem(headline)
+        for problem in clusterProblems where problem.severity != .info {
+            let isUnknown = problem.code == .memberUnreachable || problem.severity == .unknown
+            let isFailure = !isUnknown && (problem.isSevere || Self.codesOfLostRedundancy.contains(problem.code))
+            if isFailure { verdict = .notReady } else if isUnknown, verdict == .ready { verdict = .unknown }
+            if isFailure || isUnknown, currentProblem == nil {
+                currentProblem = Problem(text: problem.message, advice: problem.advice)
+            } else if !warnings.contains(problem.text), problem.code != .slotUnusable || problem.member == nil {
+                warnings.append(problem.text)
+            }
+        }
     }
 
-    /// Downgrades the verdict if clients of the virtual IP might not reach the current or the next leader.
-    package mutating func apply(_ virtualIP: VirtualIPSummary) {
-        guard !virtualIP.problems.isEmpty, currentProblem == nil else { return }
-        verdict = .notReady
-        currentProblem = Problem(
-            text: "The virtual IP might not follow the leader.", advice: virtualIP.problems.joined(separator: " "))
-    }
+    /// These problems already are the one failure that the cluster has to tolerate.
+    private static let codesOfLostRedundancy: Set<ProblemCode> = [
+        .needsReinit, .replicationStalled, .directoryNotWritable, .virtualIP,
+    ]
 
     /// Creates a result with the verdict `unknown`, for when the DCS is unreachable. The cluster's status summary is
     /// reported as the problem.
-    package init(withoutDCS headline: Headline) {
-        (findings, unreachableMembers, verdict) = ([], [], .unknown)
-        currentProblem = Problem(headline)
+    package init(withoutDCS assessment: Assessment, at now: WallTime) {
+        (findings, unreachableMembers, verdict, clusterProblems) = ([], [], .unknown, assessment.problems)
+        currentProblem = Problem(assessment.headline(at: now))
     }
 
     private static func slotProblems(_ live: LiveCluster) -> [Problem] {
         live.cluster.members.flatMap { member in
-            let advice =
-                member.name == live.leader
-                ? """
-                Correct the slots setting with \"patronictl edit-config\", or create the database or plugin \
-                that the slot requires.
-                """
-                : "Check that the slot's consumer is running. The log of \(member.name) has the details."
-            return (live.reports[member.name]?.slotProblems ?? [:]).sorted { $0.key < $1.key }.map { slot, problem in
-                Problem(text: "replication slot \"\(slot)\" on \(member.name) \(problem)", advice: advice)
+            (live.reports[member.name]?.slotProblems ?? [:]).sorted { $0.key < $1.key }.map { slot, state in
+                let problem = ClusterProblem(
+                    slot: slot, on: member.name, state: state, isLeader: member.name == live.leader)
+                return Problem(text: "r" + problem.message.dropFirst().dropLast(), advice: problem.advice)
             }
         }
     }
@@ -171,6 +175,12 @@ package struct FailureReadiness: Sendable, Hashable {
                     text: "up to \(limit) of committed changes could be lost, which exceeds the limit of \(most)",
                     advice: "To prevent data loss, set synchronous_mode to \"on\" or \"quorum\"."
                         + (most == .zero ? "" : " Alternatively, set maximum_lag_on_failover to \(most.bytes).")))
+        }
+        if case .unconfirmedCommits(let level) = forecast.loss, budget.maximumDataLoss != nil {
+            found.append(
+                Problem(
+                    text: "committed changes could be lost, because synchronous_commit is \(level)",
+                    advice: "Set synchronous_commit to on."))
         }
         return found
     }
@@ -266,7 +276,7 @@ extension FailureReadiness {
             "trouble": currentProblem.map(\.json) ?? .null,
             "silent": .array(unreachableMembers.map { .string($0.text) }),
             "slots": .array(unusableSlots.map(\.json)),
-            "members": .array(findings.map(\.json)),
+            "members": .array(findings.map(\.json)), "problems": .array(clusterProblems.map(\.json)),
         ]
         if !siteFindings.isEmpty { out["sites"] = .array(siteFindings.map(\.json)) }
         if !warnings.isEmpty { out["warnings"] = .array(warnings.map(JSON.string)) }

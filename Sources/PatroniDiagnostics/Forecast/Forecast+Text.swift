@@ -69,6 +69,8 @@ extension Forecast {
         switch loss {
         case .nothing: "Expected data loss: none."
         case .unbounded: "Acknowledged commits could be lost, because no remaining member is guaranteed to have them."
+        case .unconfirmedCommits(let level):
+            "Expected data loss: any WAL that the new leader has not received, because synchronous_commit is \(level)."
         case .unreplicatedWAL(let now, let limit):
             """
             Expected data loss: any WAL that the new leader has not received (currently \
@@ -103,7 +105,7 @@ extension Forecast {
         }
         switch loss {
         case .nothing: out["bytes_lost"] = ["now": 0, "at_most": 0]
-        case .unbounded: out["bytes_lost"] = ["now": .null, "at_most": .null]
+        case .unbounded, .unconfirmedCommits: out["bytes_lost"] = ["now": .null, "at_most": .null]
         case .unreplicatedWAL(let now, let limit):
             out["bytes_lost"] = ["now": .int(now.bytes), "at_most": .int(limit.bytes)]
         }

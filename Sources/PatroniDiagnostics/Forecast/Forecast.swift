@@ -21,6 +21,8 @@ package struct Forecast: Sendable, Hashable {
         case unreplicatedWAL(now: ByteCount, limit: ByteCount)
         /// No remaining member is guaranteed to have the acknowledged commits, and no setting limits the loss.
         case unbounded
+        /// The cluster is synchronous, but commits do not wait for a standby at this level of `synchronous_commit`.
+        case unconfirmedCommits(level: String)
     }
 
     package var event: WhatIf
@@ -143,7 +145,10 @@ extension LiveCluster {
     /// Returns the possible data loss. In synchronous mode there is none, because the winner of the race has every
     /// acknowledged commit.
     private func dataLoss(ifWonBy winners: Set<MemberName>) -> Forecast.DataLoss {
-        if winners.isEmpty || settings.isSynchronous && !cluster.sync.isEmpty { return .nothing }
+        if winners.isEmpty { return .nothing }
+        if settings.isSynchronous, !cluster.sync.isEmpty {
+            return commitLevelWithoutStandbys.map { .unconfirmedCommits(level: $0) } ?? .nothing
+        }
         let front = leader.flatMap { reports[$0]?.position } ?? cluster.status.leaderLSN ?? .zero
         let lags = winners.compactMap { reports[$0]?.position?.lag(behind: front) }
         return .unreplicatedWAL(now: lags.max() ?? .zero, limit: settings.maximumLagOnFailover)

@@ -15,6 +15,8 @@ package struct LiveCluster: Sendable, Hashable {
     package var minimumLeaderLockLifetime: Duration
     /// Empty unless the cluster runs its own etcd.
     package var dcsVoters: [DCSVoter] = []
+    /// The leader's `synchronous_commit`, if commits do not wait for a standby with it.
+    package var commitLevelWithoutStandbys: String?
 
     package init(
         cluster: Cluster, settings: ClusterSettings, wallTime: WallTime, reports: [MemberName: MemberReport],

@@ -16,6 +16,9 @@ package struct OperatorNotification: Sendable, Hashable {
         case writesWorkAgain = "writes_work_again"
         /// A former leader had transactions that the cluster lacks. This is detected when it rejoins.
         case transactionsLost = "transactions_lost"
+        /// A problem from the catalogue that has no event of its own.
+        case problem
+        case problemResolved = "problem_resolved"
     }
 
     package var event: Event
@@ -25,6 +28,7 @@ package struct OperatorNotification: Sendable, Hashable {
     package var text: String
     /// The events that led to this, one per line.
     package var details: [String] = []
+    package var code: ProblemCode?
 
     package init(_ event: Event, _ member: MemberName, _ text: String) {
         self.event = event
@@ -33,11 +37,13 @@ package struct OperatorNotification: Sendable, Hashable {
     }
 
     package func json(scope: String, from sender: MemberName, at time: WallTime) -> JSONObject {
-        [
+        var out: JSONObject = [
             // Chat services read only the `text` field.
             "text": .string("\(scope): \(text)"), "event": .string(event.rawValue), "cluster": .string(scope),
             "member": .string(member.text), "from": .string(sender.text), "at": .string(time.iso8601()),
             "why": .array(details.map(JSON.string)),
         ]
+        out["code"] = code.map { .string($0.rawValue) }
+        return out
     }
 }

@@ -81,6 +81,7 @@ package enum SlotPlan {
         for slot in existing {
             remaining[slot.name] = slot
             guard let reason = dropReason(slot, desired, mayDropSlotsHoldingBackVacuum) else { continue }
+            if isKeptAfterInvalidation(slot, desired, isPrimary: isPrimary) { continue }
             let isOurs = (desired.physical[slot.name] != nil || desired.logical[slot.name] != nil) && reason != .walLost
             if !isOurs, isPaused || ignored.matches(slot, isPrimary: isPrimary) { continue }
             if reason == .unmanaged, spared.contains(slot.name) { continue }
@@ -103,7 +104,8 @@ package enum SlotPlan {
         }
         for (name, slot) in desired.logical.sorted(by: { $0.key < $1.key }) {
             if let present = remaining[name] {
-                guard !isPrimary, !present.isActive, present.kind == slot.kind, let position = slot.position,
+                guard !isPrimary, !present.isActive, !present.isLost, present.kind == slot.kind,
+                    let position = slot.position,
                     let confirmed = present.confirmedLSN, confirmed < position
                 else { continue }
                 actions.append(.advanceLogical(name, database: slot.database, to: position))
@@ -112,6 +114,14 @@ package enum SlotPlan {
             }
         }
         return actions
+    }
+
+    /// A replacement for an invalidated logical slot would let its consumer skip changes without an error. A replica
+    /// keeps its copy, in case it is promoted, until the primary has a valid slot to copy.
+    private static func isKeptAfterInvalidation(_ slot: ExistingSlot, _ desired: DesiredSlots, isPrimary: Bool) -> Bool
+    {
+        guard slot.isLost, let logical = desired.logical[slot.name], logical.kind == slot.kind else { return false }
+        return isPrimary || logical.position == nil
     }
 
     /// Returns the logical slots that exist on the primary and that a replica still has to copy (HA-273).

@@ -33,6 +33,10 @@ package struct AgentBackend: APIBackend {
         await ports.server.monitor.probeWrite(kind, by: ports.time.now + kind.timeout)
     }
 
+    package func checkHealth() async -> MemberHealth {
+        await ports.server.monitor.checkHealth(members: ports.status.current.cluster?.members.map(\.name) ?? [])
+    }
+
     package func flightLog() async -> FlightLog { await agent.flightLog }
 
     package func divergedWALRecords() async -> [DivergedWAL] {

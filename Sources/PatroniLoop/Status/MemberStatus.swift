@@ -26,6 +26,8 @@ final class MemberStatus {
     private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
 
+    var job: Job? { jobs.current?.job }
+
     var state: MemberState {
         switch jobs.current?.job {
         case .bootstrap: bootstrapState

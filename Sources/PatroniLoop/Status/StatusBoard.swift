@@ -13,6 +13,7 @@ final class StatusBoard {
     /// The most recent WAL that this member had to discard.
     private(set) var lostWAL: DivergedWAL?
     private var cancelledSwitchover: CancelledSwitchover?
+    private var lastChange: (state: MemberState, role: MemberRole, at: Moment)?
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
@@ -58,7 +59,14 @@ final class StatusBoard {
     private var settings: ClusterSettings { config.settings }
 
     /// Replaces the snapshot. Components call this method after every change that a health check must reflect immediately.
-    func publishSnapshot() { statusHolder.publish(snapshot) }
+    func publishSnapshot() {
+        var snapshot = snapshot
+        if lastChange?.state != snapshot.state || lastChange?.role != snapshot.role {
+            lastChange = (snapshot.state, snapshot.role, postgres.observedAt)
+        }
+        (snapshot.stateChangedAt, snapshot.job) = (lastChange?.at, memberStatus.job)
+        statusHolder.publish(snapshot)
+    }
 
     /// Records the start of an HA cycle, so that health checks treat the loop as running while the cycle waits for the
     /// DCS.

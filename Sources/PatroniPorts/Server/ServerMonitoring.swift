@@ -20,6 +20,8 @@ package protocol ServerMonitoring: Sendable {
     func readStatusForRESTAPI(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerStatusQueryResult
     /// Tests whether a new client can write. Returns nil if the server is not a primary.
     func probeWrite(_ kind: WriteProbeKind, by deadline: Moment) async -> WriteReport?
+    /// Runs the diagnostic checks of this node, and of the replication to `members`, within two seconds.
+    func checkHealth(members: [MemberName]) async -> MemberHealth
     /// Returns whether the PostgreSQL server of another member responds. An error message counts as a response.
     func isReachable(_ member: Member, by deadline: Moment) async -> Bool
     /// Returns whether the server of a leader that sends no heartbeats is known to be running. That includes a stalled

@@ -21,6 +21,9 @@ package struct StatusSnapshot: Sendable, Hashable {
 
     /// The server state according to the agent.
     package var state: MemberState
+    /// When ``state`` or ``role`` last changed.
+    package var stateChangedAt: Moment?
+    package var job: Job?
     /// The role according to the agent. A SQL query result takes precedence (API-055, API-068).
     package var role: MemberRole
     /// The last observed server status.

@@ -43,8 +43,8 @@ extension ReplicaCreation {
                 let alternative = ", or relocate the tablespace with the basebackup option \"tablespace-mapping\""
                 return """
                     directory "\(directory.path)" is not empty and will not be cleared: the agent deletes only files \
-                    that it copied there in an earlier base backup. HINT: Empty the \
-                    directory\(directory.kind == .tablespace ? alternative : "").
+                    that it copied there in an earlier base backup. HINT: Empty the directory if no other \
+                    server uses it\(directory.kind == .tablespace ? alternative : "").
                     """
             }
         }

@@ -178,7 +178,7 @@ extension ControlData {
             minimumRecoveryEnd: lines["Minimum recovery ending location"].flatMap { LSN($0) },
             minimumRecoveryTimeline: timeline("Min recovery ending loc's timeline"),
             allowsRewind: hints == "on" || checksums != "0")
-        isRecoveringBackup = lines["Backup start location"].flatMap { LSN($0) } ?? .zero != .zero
+        backupStart = lines["Backup start location"].flatMap { LSN($0) }.flatMap { $0 == .zero ? nil : $0 }
     }
 }
 

@@ -63,14 +63,15 @@ enum ControlFile {
             Timeline(number: Int64(littleEndianInteger(in: bytes, offset: offset, byteCount: 4)))
         }
         var control = ControlData(
-                systemIdentifier: identifier, state: states[state], timeline: timeline(Offset.checkpointTimeline),
-                checkpoint: LSN(littleEndianInteger(in: bytes, offset: Offset.checkpoint, byteCount: 8)),
-                minimumRecoveryEnd: LSN(
-                    littleEndianInteger(in: bytes, offset: layout.minimumRecoveryEnd, byteCount: 8)),
-                minimumRecoveryTimeline: timeline(layout.minimumRecoveryTimeline),
-                allowsRewind: bytes[layout.walLogHints] != 0
-                    || littleEndianInteger(in: bytes, offset: layout.dataChecksums, byteCount: 4) != 0)
-        control.isRecoveringBackup = littleEndianInteger(in: bytes, offset: layout.backupStart, byteCount: 8) != 0
+            systemIdentifier: identifier, state: states[state], timeline: timeline(Offset.checkpointTimeline),
+            checkpoint: LSN(littleEndianInteger(in: bytes, offset: Offset.checkpoint, byteCount: 8)),
+            minimumRecoveryEnd: LSN(
+                littleEndianInteger(in: bytes, offset: layout.minimumRecoveryEnd, byteCount: 8)),
+            minimumRecoveryTimeline: timeline(layout.minimumRecoveryTimeline),
+            allowsRewind: bytes[layout.walLogHints] != 0
+                || littleEndianInteger(in: bytes, offset: layout.dataChecksums, byteCount: 4) != 0)
+        let backupStart = littleEndianInteger(in: bytes, offset: layout.backupStart, byteCount: 8)
+        control.backupStart = backupStart == 0 ? nil : LSN(backupStart)
         return .success(control)
     }
 

@@ -20,7 +20,7 @@ enum FullVolume {
         message.contains("No space left on device") || message.contains("quota exceeded")
     }
 
-    private static func isFull(_ path: FilePath) -> Bool {
+    static func isFull(_ path: FilePath) -> Bool {
         var info = statvfs()
         // File systems without a fixed number of blocks or inodes report a total of zero.
         guard statvfs(path.string, &info) == 0, info.f_blocks > 0 else { return false }

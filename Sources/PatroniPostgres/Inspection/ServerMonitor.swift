@@ -33,6 +33,7 @@ final class ServerMonitor {
     private let liveness: LivenessMonitor
     private let dataSize: DatabaseSizeCache
     private let snapshotWait: SnapshotWaitProbe
+    private let health: HealthInspector
 
     /// The result of the last successful status query. It fills in missing details while PostgreSQL rejects the agent's
     /// login.
@@ -68,6 +69,7 @@ final class ServerMonitor {
         liveness = LivenessMonitor(time: base.time)
         dataSize = DatabaseSizeCache(time: base.time)
         snapshotWait = base.snapshotWait
+        health = HealthInspector(base, restarts: restarts)
     }
 
     // MARK: Observing the server
@@ -102,6 +104,7 @@ final class ServerMonitor {
         }
         archiver.archiveHistoryFilesIfNeeded(for: status.running)
         rebuilder.fetchMissingWALIfNeeded(for: status)
+        health.record(status)
         var observation = ServerObservation(
             directory: directory, status: status, slotLSNs: slots.slotLSNs,
             logicalSlotsToCopy: slots.logicalSlotsToCopy,
@@ -229,6 +232,8 @@ final class ServerMonitor {
         guard case .unresponsive = status, let postmaster = tracker.postmaster else { return await liveness.reset() }
         await liveness.record(await connections.statusInspector.statusFailure, of: postmaster)
     }
+
+    func checkHealth(members: [MemberName]) async -> MemberHealth { await health.check(members: members) }
 
     func probeWrite(_ kind: WriteProbeKind, by deadline: Moment) async -> WriteReport? {
         guard tracker.isRunning,

@@ -29,8 +29,9 @@ final class SnapshotWaitProbe {
         let isStreaming = await postmaster.children().contains { $0.isWALReceiver && $0.sentLSN != nil }
         if isStreaming, firstReceiver?.postmasterPID != postmaster.pid { firstReceiver = (postmaster.pid, time.now) }
         guard let firstReceiver, firstReceiver.postmasterPID == postmaster.pid,
-            time.now - firstReceiver.seenAt >= Self.minimumWait, await hasReplayedBackup(by: deadline),
+            time.now - firstReceiver.seenAt >= Self.minimumWait,
             let control = try? await instance.controlDataReader.read(by: deadline), control.state == .inArchiveRecovery,
+            control.backupStart == nil,
             let consistent = control.minimumRecoveryEnd, let checkpoint = control.checkpoint,
             let timeline = control.newestTimeline
         else { return nil }
@@ -45,11 +46,5 @@ final class SnapshotWaitProbe {
             timeline: timeline, version: instance.version ?? 130_000)
         server.loginRefusal = .awaitingSnapshot
         return server
-    }
-
-    /// PostgreSQL clears the start location of a base backup or a rewind when the replay has reached its end.
-    private func hasReplayedBackup(by deadline: Moment) async -> Bool {
-        let report = (try? await instance.controlDataReader.pgControldataOutput(by: deadline)) ?? []
-        return report.first { $0.label == "Backup start location" }.flatMap { LSN($0.value) } == .zero
     }
 }

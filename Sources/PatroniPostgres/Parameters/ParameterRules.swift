@@ -1,7 +1,9 @@
 // Looks up parameter rules to validate values and to identify recovery settings.
 
+import PatroniSupport
+
 /// The settings that exist in each PostgreSQL version, and their valid values.
-enum ParameterRules {
+package enum ParameterRules {
     private static let nonRecoveryRulesByName = groupedByName(
         ParameterRule.settingsAtoD + ParameterRule.settingsEtoL + ParameterRule.settingsMtoZ)
     private static let recoveryRulesByName = groupedByName(ParameterRule.recoverySettings)
@@ -30,6 +32,23 @@ enum ParameterRules {
         }
         if isCustomName(name) { return .accepted(value) }
         return check(name: name, value: value, against: [], version: version, isKnownToServer: isKnownToServer)
+    }
+
+    /// Returns why the value would not be used as given, if that is so in every version that has the parameter.
+    package static func warning(about name: String, value: JSON) -> String? {
+        guard let text = Parameters(JSONObject([(name, value)]))[name],
+            let rules = nonRecoveryRulesByName[name.lowercased()]
+        else {
+            return nil
+        }
+        let warnings = rules.compactMap { rule -> String? in
+            switch rule.check(text) {
+            case .accepted: nil
+            case .clamped(_, let warning): warning
+            case .dropped(let warning): "\(warning). The previous value is not kept"
+            }
+        }
+        return warnings.count == rules.count ? warnings.last : nil
     }
 
     /// Returns whether `name` is a valid dotted name for a custom setting. Names are written without quotes, so any

@@ -24,19 +24,17 @@ struct FailedStartDiagnoser: Sendable {
 
     /// Returns the stamp of `current_logfiles`, which changes when a logging collector starts.
     static func currentLogfilesStamp(in dataDirectory: FilePath) async -> FileStamp? {
-        await offPool { () -> FileStamp? in FileStamp(dataDirectory.appending(currentLogfilesName)) }
+        await offPool { () -> FileStamp? in FileStamp(dataDirectory.appending(ServerLogFile.listName)) }
     }
-
-    private static let currentLogfilesName = "current_logfiles"
 
     /// Returns PostgreSQL's error message, or a description of where to find it. `status` is the postmaster's wait
     /// status, if known.
     func message(status: Int32?, by deadline: Moment) async -> String {
         if let reason = await configurationError(by: deadline) { return reason }
         let ending = status.map { " (\(ProgramResult.Termination(waitStatus: $0)))" } ?? ""
-        let file: LogFile? = await offPool(by: deadline) { () -> LogFile? in collectorLogFile() } ?? nil
+        let file: ServerLogFile? = await offPool(by: deadline) { () -> ServerLogFile? in collectorLogFile() } ?? nil
         guard let file else {
-            if let reason = await LogFile(path: standardErrorPath).errorMessage(by: deadline) { return reason }
+            if let reason = await ServerLogFile(path: standardErrorPath).errorMessage(by: deadline) { return reason }
             return
                 """
                 PostgreSQL exited during startup\(ending); see the agent's output (systemd journal or container log) \
@@ -70,37 +68,14 @@ struct FailedStartDiagnoser: Sendable {
 
     /// Returns the log file of the logging collector that the failed start launched, or nil if it launched none. This
     /// call blocks.
-    private func collectorLogFile() -> LogFile? {
-        let list = launch.dataDirectory.appending(Self.currentLogfilesName)
-        guard FileStamp(list) != currentLogfilesStampBeforeStart, let text = try? FileReading.text(list, limit: 8192)
-        else {
-            return nil
-        }
-        // A line has the form `stderr log/postgresql.log`. If there are several formats, the first is used.
-        let words = text.prefix { !$0.isNewline }.split(separator: " ", maxSplits: 1).map { String($0) }
-        guard words.count == 2 else { return nil }
-        let path = launch.dataDirectory.pushing(FilePath(words[1]))
-        return LogFile(format: words[0], path: path)
+    private func collectorLogFile() -> ServerLogFile? {
+        let list = launch.dataDirectory.appending(ServerLogFile.listName)
+        return FileStamp(list) == currentLogfilesStampBeforeStart ? nil : .ofCollector(in: launch.dataDirectory)
     }
+}
 
-    private struct LogFile: Sendable {
-        var format = "stderr"
-        var path: FilePath
-
-        func errorMessage(by deadline: Moment) async -> String? {
-            await offPool(by: deadline) { () -> String? in readErrorMessage() } ?? nil
-        }
-
-        /// Reads the fatal error from the end of the file. This call blocks.
-        private func readErrorMessage() -> String? {
-            guard (try? FileReading.kind(path)) == .file, let end = try? FileReading.tail(of: path, atMost: 1 << 16)
-            else {
-                return nil
-            }
-            let lines = String(decoding: end, as: UTF8.self).split(whereSeparator: \.isNewline)
-            // In every locale, each start first logs the server version. Earlier lines belong to a previous start.
-            let start = lines.lastIndex { $0.contains("PostgreSQL ") && $0.contains(", compiled by ") } ?? 0
-            return ServerLogText(lines[start...].joined(separator: "\n"), format: format).exitReason
-        }
+extension ServerLogFile {
+    fileprivate func errorMessage(by deadline: Moment) async -> String? {
+        await offPool(by: deadline) { () -> String? in tail()?.exitReason } ?? nil
     }
 }

@@ -10,17 +10,31 @@ struct ServerLogText: Sendable, Hashable {
         var text: String
         /// The DETAIL, HINT and CONTEXT lines of the message.
         var details: [String] = []
+        /// What precedes the severity, such as the time.
+        var prefix = ""
+
+        /// False for a message that can contain SQL text, rows or the value of a setting.
+        var isAboutServer: Bool {
+            let quoting = ["statement:", "execute ", "duration:", "parameter \"", "fastpath ", "archive command"]
+            return (severity == "LOG" || isFatal) && !quoting.contains { text.hasPrefix($0) }
+        }
 
         var isFatal: Bool { severity == "FATAL" || severity == "PANIC" }
 
         /// Whether the error terminated only a client session or the WAL receiver, and not the server.
         var isSessionError: Bool { Self.sessionErrorPrefixes.contains { text.hasPrefix($0) } }
 
-        private static let sessionErrorPrefixes = [
+        var isClientError: Bool { Self.clientErrorPrefixes.contains { text.hasPrefix($0) } }
+
+        private static let clientErrorPrefixes = [
             "the database system is ", "terminating ", "password authentication failed", "no pg_hba.conf entry",
             "pg_hba.conf rejects", "role \"", "database \"", "sorry, too many clients", "remaining connection slots",
-            "could not connect to the primary", "could not receive data from WAL", "could not start WAL streaming",
+            "connection to client lost",
         ]
+        private static let sessionErrorPrefixes =
+            clientErrorPrefixes + [
+                "could not connect to the primary", "could not receive data from WAL", "could not start WAL streaming",
+            ]
 
         var textWithDetails: String { details.isEmpty ? text : "\(text) (\(details.joined(separator: " ")))" }
     }
@@ -31,7 +45,9 @@ struct ServerLogText: Sendable, Hashable {
     init(_ text: String, format: String = "stderr") {
         switch format {
         case "csvlog":
-            for row in Self.parseCSV(text) where row.count > 18 { add(row[11], row[13], [14, 15, 18].map { row[$0] }) }
+            for row in Self.parseCSV(text) where row.count > 18 {
+                add(row[11], row[13], [14, 15, 18].map { row[$0] }, prefix: row[0] + " ")
+            }
         case "jsonlog":
             for line in text.split(whereSeparator: \.isNewline) {
                 guard let json = try? JSON.parse(String(line)), let severity = json["error_severity"]?.string else {
@@ -39,14 +55,16 @@ struct ServerLogText: Sendable, Hashable {
                 }
                 add(
                     severity, json["message"]?.string ?? "",
-                    ["detail", "hint", "context"].map { json[$0]?.string ?? "" })
+                    ["detail", "hint", "context"].map { json[$0]?.string ?? "" },
+                    prefix: (json["timestamp"]?.string ?? "") + " ")
             }
         default: for line in text.split(whereSeparator: \.isNewline) { read(String(line)) }
         }
     }
 
-    private mutating func add(_ severity: String, _ text: String, _ details: [String]) {
-        messages.append(Message(severity: severity, text: text, details: details.filter { !$0.isEmpty }))
+    private mutating func add(_ severity: String, _ text: String, _ details: [String], prefix: String) {
+        messages.append(
+            Message(severity: severity, text: text, details: details.filter { !$0.isEmpty }, prefix: prefix))
     }
 
     private mutating func read(_ line: String) {
@@ -58,7 +76,7 @@ struct ServerLogText: Sendable, Hashable {
         case "STATEMENT", "QUERY", "LOCATION": break
         case "DETAIL", "HINT", "CONTEXT":
             if let last = messages.indices.last { messages[last].details.append(text) }
-        default: add(word, text, [])
+        default: add(word, text, [], prefix: String(line[..<mark.lowerBound].dropLast(word.count)))
         }
     }
 
@@ -83,6 +101,13 @@ struct ServerLogText: Sendable, Hashable {
             previous = scalar
         }
         return rows + [row]
+    }
+
+    /// The last fatal error of a server process, unless streaming has started since.
+    var currentServerError: String? {
+        let last = messages.last { $0.isFatal && !$0.isClientError || $0.text.hasPrefix("started streaming WAL") }
+        guard let last, last.isFatal else { return nil }
+        return Redaction.redactText(last.text.split(whereSeparator: \.isNewline).joined(separator: " "))
     }
 
     /// The reason why the server exited, as one line with passwords redacted, or nil if the log has none.

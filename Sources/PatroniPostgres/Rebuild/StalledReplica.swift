@@ -34,7 +34,7 @@ package struct StalledReplica: Sendable {
         let directory = base.instance.settings.dataDirectory
         let backupStart = current == nil ? await offPool { Self.backupStart(in: directory) } : nil
         // pg_rewind sets the minimum recovery point to the source's position, which is ahead of the local WAL.
-        let recorded = control.isRecoveringBackup ? control.checkpoint : control.minimumRecoveryEnd
+        let recorded = control.backupStart == nil ? control.minimumRecoveryEnd : control.checkpoint
         guard let replayed = current ?? backupStart ?? recorded, replayed > .zero,
             !postmaster.hasExited
         else { return nil }

@@ -57,7 +57,10 @@ struct CachePrewarmer: Sendable {
                                 on: login(connection, to: database.name), counting: &count, by: deadline)
                         }
                         log.info("prewarmed \(count) blocks on \"\(candidate.name)\"")
-                    } catch { log.warning("stopped prewarming \"\(candidate.name)\" after \(count) blocks: \(error)") }
+                    } catch {
+                        let reason = time.now < deadline ? "\(error)" : "postgresql.prewarm_timeout has expired"
+                        log.warning("stopped prewarming \"\(candidate.name)\" after \(count) blocks: \(reason)")
+                    }
                 }
             }
         }

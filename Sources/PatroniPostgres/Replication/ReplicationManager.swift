@@ -159,7 +159,7 @@ struct ReplicationManager {
             startLSN: LSN(position - position % size)
         ).findStreamingObstacle(by: deadline, time: time)
         // A cascading replica tries the leader first.
-        return upstream.member?.role == .primary ? obstacle.map(rebuilder.reinterpret) : obstacle
+        return upstream.member?.role == .primary ? obstacle.flatMap(rebuilder.reinterpret) : obstacle
     }
 
     /// Moves the first responding upstream host of a standby cluster to the front of the host list, and returns whether

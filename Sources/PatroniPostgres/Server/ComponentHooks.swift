@@ -37,6 +37,7 @@ package protocol ReplicaRebuilding: Sendable {
     func restoreBackup(for server: LocalServer, source: ServerAddress) async throws(JobFailure) -> Bool
     /// Fetches WAL in the background if the replica needs WAL that its upstream server has removed.
     func fetchMissingWALIfNeeded(for status: ServerStatus)
-    /// Reports removed WAL as recoverable, unless the repository has failed to supply it.
-    func reinterpret(_ obstacle: StreamingFailure) -> StreamingFailure
+    /// Reports removed WAL as recoverable, unless the repository has failed to supply it. Returns nil if that WAL
+    /// has been fetched and only waits for its replay.
+    func reinterpret(_ obstacle: StreamingFailure) -> StreamingFailure?
 }

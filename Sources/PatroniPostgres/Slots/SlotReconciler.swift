@@ -38,12 +38,21 @@ struct SlotReconciliationResult: Sendable, Hashable {
 }
 
 extension SlotReconciliationResult {
-    /// A logical slot has no position until its creation is complete, so that no replica copies it earlier.
+    /// A logical slot has no position until its creation is complete, or once it is invalidated, so that no replica
+    /// copies it then.
     fileprivate mutating func recordPositions(of slots: [ExistingSlot], _ desired: DesiredSlots) {
         for slot in slots {
+            let isPermanent = desired.logical[slot.name]?.kind == slot.kind
+            if isPermanent, slot.isLost {
+                problemsBySlotName[slot.name] = """
+                    has been invalidated, so its consumer has missed changes. Drop the slot on the primary, wait until \
+                    the agent has created it again, and then resynchronize the consumer
+                    """
+                continue
+            }
             slotLSNs[slot.name] = slot.kind == .physical ? slot.restartLSN : slot.confirmedLSN
-            guard desired.logical[slot.name]?.kind == slot.kind, slot.confirmedLSN == nil else { continue }
-            problemsBySlotName[slot.name] = "is being created, which waits until the open transactions have ended"
+            guard isPermanent, slot.confirmedLSN == nil else { continue }
+            problemsBySlotName[slot.name] = "is being created. Wait until the open transactions have ended"
         }
     }
 

@@ -42,6 +42,6 @@ actor DatabaseSizeCache {
         } catch { return false }
     }
 
-    private static let sizeQuery =
+    static let sizeQuery =
         "SELECT pg_catalog.sum(pg_catalog.pg_database_size(oid)) AS size FROM pg_catalog.pg_database"
 }

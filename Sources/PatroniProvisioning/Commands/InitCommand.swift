@@ -289,6 +289,7 @@ struct InitCommand: NodeCommand {
         let mode = try await replicationMode(on: host)
         plan.settings.set(mode.setting, at: ["bootstrap", "dcs", "synchronous_mode"])
         var changes = sourceLines + ["use \(mode.rawValue) replication"]
+        changes += adopt ? [] : DiskLimits(volumeOf: database.dataDirectory)?.apply(to: &plan.settings) ?? []
         changes += try adoption?.settings.verifyPreserved(in: plan.settings) ?? []
         changes += try await NodeBackupSetup(host: host).plan(repository: backup.repository, scope: cluster, &plan)
         for cluster in await DebianClusterRegistry(host: host).clusters(owning: database.dataDirectory) {

@@ -6,6 +6,7 @@ import PatroniPorts
 import PatroniSupport
 
 extension SimulatedServer {
+    func checkHealth(members: [MemberName]) async -> MemberHealth { MemberHealth() }
     func probeWrite(_ kind: WriteProbeKind, by deadline: Moment) async -> WriteReport? { nil }
     func isArchiving(by deadline: Moment) async -> Bool { false }
     func archiveShutdownSegment(by deadline: Moment) async throws(JobFailure) {}

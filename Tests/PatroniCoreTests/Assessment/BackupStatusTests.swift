@@ -11,7 +11,9 @@ import Testing
         var facts = Scene.healthy
         facts.cluster.configuration = StoredConfiguration(
             values: ["backup": ["repository": "/backup"]], version: KeyVersion("1"))
-        for (name, report) in reports { facts.responses[name]?.whyResponse = ["recent": [], "backup": report.json] }
+        for (name, report) in reports {
+            facts.responses[name]?.whyResponse = ["recent": [], "problems": [], "backup": report.json]
+        }
         return Assessment(facts).headline
     }
 

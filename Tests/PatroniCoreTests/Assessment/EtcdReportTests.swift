@@ -8,7 +8,9 @@ import Testing
 @Suite("etcd in the headline") struct EtcdReportTests {
     private func facts(_ reports: [MemberName: EtcdReport]) -> ClusterFacts {
         var facts = Scene.healthy
-        for (name, report) in reports { facts.responses[name]?.whyResponse = ["recent": [], "etcd": report.json] }
+        for (name, report) in reports {
+            facts.responses[name]?.whyResponse = ["recent": [], "problems": [], "etcd": report.json]
+        }
         return facts
     }
 

@@ -108,7 +108,7 @@ import Testing
         return text
     }
 
-    private static func read(_ path: String) -> String {
+    static func read(_ path: String) -> String {
         guard let file = fopen(path, "r") else { return "" }
         defer { fclose(file) }
         var (bytes, buffer) = ([UInt8](), [UInt8](repeating: 0, count: 65536))
@@ -118,7 +118,7 @@ import Testing
 
     private struct CantWrite: Error { var path: String }
 
-    private static func write(_ text: String, to path: String) throws {
+    static func write(_ text: String, to path: String) throws {
         guard let file = fopen(path, "w") else { throw CantWrite(path: path) }
         defer { fclose(file) }
         fputs(text, file)
@@ -126,7 +126,7 @@ import Testing
 }
 
 extension String {
-    fileprivate func components(before part: String) -> String {
+    func components(before part: String) -> String {
         firstRange(of: part).map { String(self[..<$0.lowerBound]) } ?? self
     }
 }

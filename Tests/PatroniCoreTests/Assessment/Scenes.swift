@@ -52,7 +52,7 @@ struct Scene: Sendable {
             "state": .string(state), "role": .string(role), "dcs_last_seen": .int(noon.secondsSince1970 - 2),
         ]
         if role != "primary" { page["replication_state"] = "streaming" }
-        return MemberResponse(status: .reachable(.object(page)), whyResponse: ["recent": []])
+        return MemberResponse(status: .reachable(.object(page)), whyResponse: ["recent": [], "problems": []])
     }
 }
 

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 320d3d438e6f7f48
+# Rendered by scripts/render-charts from chart c37e9bfc8f738cf4
 ---
 # Source: patroni/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1
@@ -137,6 +137,16 @@ spec:
       for: 5m
       labels: {severity: warning, scope: "batman"}
       annotations: {summary: '{{ $labels.name }} in batman cannot serve the virtual IP'}
+    - alert: PatroniProblem
+      expr: max by (scope, code, level, member) (patroni_problem{namespace="databases",scope="batman"} unless on (level) label_replace(vector(1), "level", "info", "", ""))
+      for: 10m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'batman has the problem {{ $labels.code }}: run "patronictl why"'}
+    - alert: PatroniDiskFilling
+      expr: min by (scope, name, path) (patroni_volume_seconds_until_full{namespace="databases",scope="batman"}) < 4 * 3600
+      for: 10m
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'The volume of {{ $labels.path }} on {{ $labels.name }} in batman will be full within four hours'}
     - alert: PatroniPaused
       expr: max by (scope) (patroni_is_paused{namespace="databases",scope="batman"}) == 1
       for: 1h

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 320d3d438e6f7f48
+# Rendered by scripts/render-charts from chart c37e9bfc8f738cf4
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the

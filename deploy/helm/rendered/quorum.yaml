@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 320d3d438e6f7f48
+# Rendered by scripts/render-charts from chart c37e9bfc8f738cf4
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -204,6 +204,16 @@ spec:
       for: 5m
       labels: {severity: warning, scope: "demo"}
       annotations: {summary: '{{ $labels.name }} in demo cannot serve the virtual IP'}
+    - alert: PatroniProblem
+      expr: max by (scope, code, level, member) (patroni_problem{namespace="databases",scope="demo"} unless on (level) label_replace(vector(1), "level", "info", "", ""))
+      for: 10m
+      labels: {severity: warning, scope: "demo"}
+      annotations: {summary: 'demo has the problem {{ $labels.code }}: run "patronictl why"'}
+    - alert: PatroniDiskFilling
+      expr: min by (scope, name, path) (patroni_volume_seconds_until_full{namespace="databases",scope="demo"}) < 4 * 3600
+      for: 10m
+      labels: {severity: critical, scope: "demo"}
+      annotations: {summary: 'The volume of {{ $labels.path }} on {{ $labels.name }} in demo will be full within four hours'}
     - alert: PatroniPaused
       expr: max by (scope) (patroni_is_paused{namespace="databases",scope="demo"}) == 1
       for: 1h

@@ -1,2 +1,2 @@
-# Rendered by scripts/render-charts from chart 320d3d438e6f7f48
+# Rendered by scripts/render-charts from chart c37e9bfc8f738cf4
 # Refused: cannot generate the TLS certificate (tls.from: chart) without access to Kubernetes (helm template, Argo CD, --dry-run=client): each rendering would produce a new certificate. HINT: Set tls.from to secret (with tls.secretName), to cert-manager (with tls.issuer), or to none.

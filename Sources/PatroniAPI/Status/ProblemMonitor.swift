@@ -1,0 +1,85 @@
+// Assesses the whole cluster for `GET /problems`, the metrics and the notifications.
+
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+actor ProblemMonitor {
+    /// How long a result is reused, which limits the load that unauthenticated clients can cause.
+    private static let lifetime = Duration.seconds(2)
+    /// The maximum age of a result that replaces a late one.
+    private static let fallbackLifetime = Duration.seconds(300)
+
+    private let status: StatusHolder
+    private let liveStatus: LiveStatusCache
+    private let writeProbeCache: WriteProbeCache
+    private let backend: any APIBackend
+    private let backups: (any BackupControl)?
+    private let time: any TimeSource
+    private var absentMembers = AbsentMemberTracker()
+    private var lastResult: (at: Moment, problems: [ClusterProblem])?
+    private var runningAssessment: Task<[ClusterProblem], Never>?
+
+    init(
+        _ status: StatusHolder, _ liveStatus: LiveStatusCache, _ writeProbeCache: WriteProbeCache,
+        _ backend: any APIBackend, backups: (any BackupControl)?, time: any TimeSource
+    ) {
+        (self.status, self.liveStatus, self.writeProbeCache) = (status, liveStatus, writeProbeCache)
+        (self.backend, self.backups, self.time) = (backend, backups, time)
+    }
+
+    func problems() async -> [ClusterProblem] {
+        if let lastResult, time.now - lastResult.at < Self.lifetime { return lastResult.problems }
+        if let runningAssessment { return await runningAssessment.value }
+        let task = Task { await Assessment(facts()).problems }
+        runningAssessment = task
+        let problems = await task.value
+        (lastResult, runningAssessment) = ((time.now, problems), nil)
+        return problems
+    }
+
+    /// Returns the previous result if the members are slow to respond, or nil if there is no recent one.
+    func problems(within limit: Duration) async -> [ClusterProblem]? {
+        let pending = PendingValue<[ClusterProblem]>()
+        Task { pending.resolve(await problems()) }
+        if let problems = await pending.value(by: time.now + limit, time: time) { return problems }
+        return lastResult.flatMap { time.now - $0.at < Self.fallbackLifetime ? $0.problems : nil }
+    }
+
+    /// On the leader, this writes nothing, so that an idle cluster generates no WAL.
+    private func facts() async -> ClusterFacts {
+        let snapshot = await liveStatus.status(since: time.now - .seconds(1), timeout: .seconds(2)).snapshot
+        let known = snapshot.cluster ?? snapshot.lastClusterWithLeader ?? Cluster()
+        absentMembers.update(with: known, at: time.wallTime)
+        let others = absentMembers.allMembers.filter { $0.name != snapshot.name }
+        async let peers = DashboardPeerPoller(backend: backend, time: time)
+            .poll(others, leader: known.leaderName, previous: [:], includesHistory: true)
+        async let writes = writeProbeCache.recentReport(.readOnlyCheck)
+        let why = await WhyPage(
+            of: snapshot, backend: backend, backups: backups, health: backend.checkHealth(), time: time)
+        var responses = await peers
+        responses[snapshot.name] = MemberResponse(
+            status: .reachable(.object(StatusPage.json(snapshot, now: time.now))), whyResponse: .object(why.json),
+            writeReport: await writes)
+        return ClusterFacts(
+            seenBy: snapshot, cluster: known, responses: responses, absentSince: absentMembers.absentSince,
+            at: time.wallTime)
+    }
+}
+
+extension ClusterFacts {
+    /// Combines what an agent knows. `cluster` is the last state that it has read from the DCS.
+    init(
+        seenBy snapshot: StatusSnapshot, cluster: Cluster, responses: [MemberName: MemberResponse],
+        absentSince: [MemberName: WallTime], at now: WallTime
+    ) {
+        let isCurrent = snapshot.cluster != nil
+        self.init(
+            scope: snapshot.scope, cluster: isCurrent ? cluster : cluster.updated(with: responses),
+            settings: snapshot.settings, observedAt: now,
+            dcsError: isCurrent ? nil : "\(snapshot.name) could not read the cluster state from the DCS",
+            responses: responses, absentSince: absentSince)
+    }
+}

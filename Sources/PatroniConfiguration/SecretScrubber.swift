@@ -1,0 +1,83 @@
+// Removes a configuration's secrets from text that leaves the cluster.
+
+import PatroniSupport
+
+/// Masks settings by their names, and removes the values of those settings from any other text.
+package struct SecretScrubber: Sendable {
+    private static let mask = "***"
+    /// Replacing shorter values would make the text unreadable, and reveal them by their context.
+    private static let minimumLength = 4
+    private static let secretWords = ["passw", "passphrase", "secret", "token", "conninfo", "credential"]
+    /// The sections in which every value can be a secret.
+    private static let secretSections = ["auth", "auth_data", "http_extra_headers", "https_extra_headers"]
+    private static let commandNames = ["callbacks", "pre_promote", "before_stop", "post_init", "post_bootstrap"]
+
+    private enum Treatment { case keep, url, command, mask }
+
+    /// Longest first, so that no secret is only partly replaced.
+    private var secrets: [String] = []
+
+    package init(_ configurations: [JSONObject]) {
+        var found: Set<String> = []
+        for tree in configurations {
+            _ = Self.transform(.object(tree), at: []) { text, treatment in
+                found.formUnion(Self.secrets(in: text, treatment))
+                return text
+            }
+        }
+        secrets = found.filter { $0.count >= Self.minimumLength }.sorted { $0.count > $1.count }
+    }
+
+    package func scrub(_ text: String) -> String {
+        var bytes = Array(text.utf8)
+        for secret in secrets { bytes.replace(secret.utf8, with: Self.mask.utf8) }
+        return String(decoding: bytes, as: UTF8.self).split(separator: "\n", omittingEmptySubsequences: false)
+            .map { Redaction.redactText(String($0)) }.joined(separator: "\n")
+    }
+
+    package func scrub(_ json: JSON) -> JSON {
+        Self.transform(json, at: []) { text, treatment in
+            switch treatment {
+            case .keep: scrub(text)
+            case .url: scrub(Redaction.redactURL(text))
+            case .command, .mask: text.isEmpty ? text : Self.mask
+            }
+        }
+    }
+
+    private static func transform(_ json: JSON, at path: [String], _ change: (String, Treatment) -> String) -> JSON {
+        switch json {
+        case .object(let object):
+            .object(JSONObject(object.pairs.map { ($0.key, transform($0.value, at: path + [$0.key], change)) }))
+        case .array(let values): .array(values.map { transform($0, at: path, change) })
+        case .string(let text): .string(change(text, treatment(at: path)))
+        case .int, .double: treatment(at: path) == .mask ? .string(change(json.text(), .mask)) : json
+        case .bool, .null: json
+        }
+    }
+
+    private static func treatment(at path: [String]) -> Treatment {
+        let names = path.map { $0.lowercased() }
+        let name = names.last ?? ""
+        if name.hasSuffix("command") || names.contains(where: commandNames.contains) { return .command }
+        if name == "password_encryption" || name == "server_tokens" { return .keep }
+        if SecretNames.isSecret(name) || name.hasSuffix("key") || secretWords.contains(where: { name.contains($0) })
+            || names.contains(where: secretSections.contains) || names == ["notifications", "url"]
+        {
+            return .mask
+        }
+        return ["url", "proxy", "repository"].contains(name) ? .url : .keep
+    }
+
+    private static func secrets(in text: String, _ treatment: Treatment) -> [String] {
+        switch treatment {
+        case .mask: return [text, text.urlEscaped(keepingSlashes: false)]
+        case .keep, .url: return []
+        case .command:
+            // A log shows a command with its placeholders expanded, so each argument is a secret of its own.
+            let words = text.split { $0.isWhitespace || "'\"=".contains($0) }.dropFirst()
+            return words.filter { !$0.hasPrefix("--") && !$0.hasPrefix("/") && !$0.contains("%") && $0.count >= 8 }
+                .map { String($0) }
+        }
+    }
+}

@@ -1,0 +1,139 @@
+// The list of a cluster's problems, which every command, page, metric and notification presents.
+
+import PatroniClusterModel
+import PatroniSupport
+
+extension Assessment {
+    /// All problems. The one that blocks writes is first, and those without a risk are last.
+    package var problems: [ClusterProblem] {
+        guard let (code, headline) = outage else { return standingProblems }
+        let advice = headline.advice + (headline.adviceNeedsLeaseCountdown ? "." : "")
+        let evidence = ([headline.message] + headline.details.map(\.withFullStop)).joined(separator: " ")
+        return [ClusterProblem(code, message: evidence, advice: advice)] + standingProblems
+    }
+
+    /// The problems other than ``outage``.
+    var standingProblems: [ClusterProblem] {
+        if reachableMembers.isEmpty { return [] }
+        return clusterWideProblems + replicaProblems + candidateProblems + reachableMembers.flatMap(reportedProblems)
+            + componentProblems + pendingRestartProblems
+    }
+
+    /// Those of replicas that are out of service come first.
+    var replicaProblems: [ClusterProblem] {
+        let all = members.compactMap(\.problem)
+        return all.filter(\.isSevere) + all.filter { !$0.isSevere }
+    }
+
+    private var clusterWideProblems: [ClusterProblem] {
+        var problems: [ClusterProblem] = []
+        let (cluster, advice) = (facts.cluster, "See \"Unreadable keys\" in cluster-operations.md.")
+        if let reason = cluster.unreadablePlanMessage {
+            let message = "No replica can be promoted, because \(reason)."
+            problems.append(ClusterProblem(.unreadableKey, message: message, advice: advice))
+        } else if cluster.hasUnreadableClaim, let status = commandStatus {
+            problems.append(ClusterProblem(.unreadableKey, message: status, advice: advice))
+        }
+        if let error = facts.dcsError, outage?.code != .dcsUnreachable {
+            let message = "This host cannot reach the DCS, so the information below might be out of date: \(error)"
+            problems.append(ClusterProblem(.memberWithoutDCS, message: message, advice: ""))
+        }
+        guard let leader else { return problems }
+        if let problem = fullVolumeProblem(of: leader.name) { problems.append(problem) }
+        if settings.isPaused {
+            problems.append(
+                ClusterProblem(
+                    .maintenanceMode,
+                    message: "Maintenance mode is on, so there is no automatic failover if \(leader.name) fails.",
+                    advice: "Turn it off when the maintenance is complete\(actionHint(hotkey: "p", command: "resume"))."
+                ))
+        }
+        if settings.isSynchronous, !settings.isStandbyCluster, let level = health(of: leader.name)?.levelWithoutStandbys
+        {
+            problems.append(
+                ClusterProblem(
+                    .commitsNotSynchronous, on: leader.name,
+                    message: "synchronous_commit is \(level) on \(leader.name), so a failover can lose commits.",
+                    advice: "Set it to on. \"patronictl config explain synchronous_commit\" shows where it is set."))
+        }
+        return problems
+    }
+
+    private var candidateProblems: [ClusterProblem] {
+        guard let leader, outage == nil, failoverCandidates.isEmpty, members.count > 1,
+            facts.cluster.unreadablePlanKey == nil
+        else { return [] }
+        let advice =
+            if !replicaProblems.isEmpty {
+                ""
+            } else if delayedReplicaNotes.count == members.count - 1 {
+                "All replicas are delayed. Add a replica without recovery_min_apply_delay."
+            } else if lacksSynchronousStandby {
+                "There is no synchronous standby. If this lasts longer than a few seconds, remove the nosync tag from a replica."
+            } else {
+                "The replicas' tags prevent promotion. Remove the nofailover tag from a replica, or add a replica."
+            }
+        let message = "No replica can be promoted if \(leader.name) fails."
+        return [ClusterProblem(.noFailoverCandidate, message: message, advice: advice)]
+    }
+
+    func health(of name: MemberName) -> MemberHealth? { MemberHealth(page: facts.responses[name]?.whyResponse) }
+
+    /// The problems that the member's agent has found, unless the assessment already contains them.
+    private func reportedProblems(of member: Member) -> [ClusterProblem] {
+        let (name, response) = (member.name, facts.responses[member.name])
+        var problems = (health(of: name)?.problems ?? []).filter { problem in
+            switch problem.code {
+            case .archivingFails: response?.whyResponse?["backup"]?["problems"]?.array?.isEmpty != false
+            case .checkFailed: !member.isLeader || outage == nil
+            default: !members.contains { $0.problem == problem }
+            }
+        }
+        for (slot, state) in response?.statusPage?["slot_problems"]?.object?.pairs ?? [] {
+            problems.append(ClusterProblem(slot: slot, on: name, state: state.string ?? "", isLeader: member.isLeader))
+        }
+        guard member.problem == nil, outage == nil else { return problems }
+        if hasLostDCS(member) {
+            problems.append(
+                ClusterProblem(
+                    .memberWithoutDCS, on: name, message: "\(name) cannot reach the DCS, so it cannot be promoted.",
+                    advice: "Check its network and its DCS credentials."))
+        } else if let trouble = ReportedMemberProblem(page: response?.whyResponse) {
+            problems.append(
+                ClusterProblem(.other, on: name, message: "\(name) reports: \(trouble.text)".withFullStop, advice: ""))
+        }
+        return problems
+    }
+
+    private var componentProblems: [ClusterProblem] {
+        let texts: [(ProblemCode, [String])] = [
+            (.virtualIP, virtualIPSummary.problems), (.sitePolicy, facts.cluster.crossSiteWarnings(settings)),
+            (.etcd, etcdProblems), (.backup, backupProblems), (.slotUnusable, failoverSlotWarnings),
+        ]
+        return texts.flatMap { code, texts in texts.map { ClusterProblem(code, text: $0) } }
+    }
+
+    private var pendingRestartProblems: [ClusterProblem] {
+        var (names, limits) = ([String](), [String: String]())
+        for member in members where member.overviewRow?.pendingRestart == true {
+            // In other clusters, a rolling restart lowers the limit on the primary first.
+            let required = settings.isStandbyCluster ? health(of: member.name)?.limitsOfUpstream ?? [:] : [:]
+            limits.merge(required) { first, _ in first }
+            let changed = member.overviewRow?.pendingRestartReason?.pairs ?? []
+            if required.isEmpty || changed.contains(where: { required[$0.key] == nil }) {
+                names.append(member.name.text)
+            }
+        }
+        let hint = actionHint(hotkey: "r", command: "restart \(facts.scope) --rolling --pending")
+        let restart = ClusterProblem(
+            .pendingRestart, message: "Pending restart on \(names.joinedAsList("and")).",
+            advice: "Restart when convenient to apply the changed settings\(hint).")
+        return (names.isEmpty ? [] : [restart])
+            + limits.sorted { $0.key < $1.key }.map { name, value in
+                ClusterProblem(
+                    .limitBelowUpstream,
+                    message: "\(name) is \(value) on the remote primary, so a restart cannot apply a lower value here.",
+                    advice: "Set \(name) to \(value) in this cluster, or lower it on the remote primary first.")
+            }
+    }
+}

@@ -1,0 +1,148 @@
+// Runs the checks of the local node for `GET /why`. No HA decision depends on them.
+
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniDiagnostics
+import PatroniPlatform
+import PatroniSupport
+import SystemPackage
+
+@PostgresActor
+final class HealthInspector {
+    /// How long a caller waits. It is below the timeout of requests between members.
+    private static let responseTimeout = Duration.milliseconds(1800)
+    /// How long a result is reused.
+    private static let lifetime = Duration.seconds(1)
+    /// How long a result replaces that of a check that is late.
+    private static let fallbackLifetime = Duration.seconds(15)
+    private static let sampleInterval = Duration.seconds(2)
+
+    private let base: BaseComponents
+    private let restarts: PendingRestartTracker
+    private let volumes: VolumeMonitor
+    private var status = ServerStatus.stopped
+    private var runningCheck: PendingValue<MemberHealth>?
+    private var lastResult: (at: Moment, health: MemberHealth)?
+    /// Nil while a sample is being taken.
+    private var nextSample: Moment? = Moment(nanoseconds: 0)
+    private var lastReserveError: FileError?
+
+    init(_ base: BaseComponents, restarts: PendingRestartTracker) {
+        (self.base, self.restarts, volumes) = (base, restarts, VolumeMonitor(time: base.time))
+    }
+
+    private var time: any TimeSource { base.time }
+    private var name: MemberName { base.instance.name }
+
+    /// Samples the volumes and maintains the WAL reserve in the background.
+    func record(_ status: ServerStatus) {
+        self.status = status
+        let isRunning = status.running != nil
+        guard let due = nextSample, time.now >= due || status == .stopped else { return }
+        nextSample = nil
+        Task {
+            await maintainReserve(isServerRunning: isRunning)
+            await volumes.sample(base.connections.settings, isServerRunning: isRunning)
+            nextSample = time.now + Self.sampleInterval
+        }
+    }
+
+    private func maintainReserve(isServerRunning: Bool) async {
+        let settings = base.instance.settings
+        let reserve = WALReserve(walDirectory: ServerFiles(settings).walDirectory, size: settings.walReserveSize)
+        guard isServerRunning else {
+            guard await offPool({ reserve.releaseHalfIfVolumeIsFull() }) else { return }
+            return base.log.warning("released half of the space in \"\(reserve.path)\", because the volume is full")
+        }
+        do throws(FileError) { try await offPool { () throws(FileError) in try reserve.maintain() } } catch {
+            if exchange(&lastReserveError, with: error) != error { base.log.warning("\(error)") }
+        }
+    }
+
+    func check(members: [MemberName]) async -> MemberHealth {
+        if let lastResult, time.now - lastResult.at < Self.lifetime { return lastResult.health }
+        let pending = runningCheck ?? PendingValue<MemberHealth>()
+        if runningCheck == nil {
+            runningCheck = pending
+            Task {
+                let health = await runChecks(members: members)
+                (lastResult, runningCheck) = ((time.now, health), nil)
+                pending.resolve(health)
+            }
+        }
+        if let health = await pending.value(by: time.now + Self.responseTimeout, time: time) { return health }
+        if let lastResult, time.now - lastResult.at < Self.fallbackLifetime { return lastResult.health }
+        var health = MemberHealth()
+        health.problems = [failure("PostgreSQL or its storage did not respond in time")]
+        return health
+    }
+
+    private func failure(_ reason: String) -> ClusterProblem {
+        ClusterProblem(
+            .checkFailed, on: name, message: "Could not check \(name): \(Redaction.redactText(reason))".withFullStop,
+            advice: "Check the PostgreSQL log, the processes and the storage of \(name).")
+    }
+
+    private func runChecks(members: [MemberName]) async -> MemberHealth {
+        let (settings, deadline) = (base.connections.settings, time.now + .seconds(5))
+        let snapshotWait = status.running?.loginRefusal.flatMap { $0.isAwaitingSnapshot == true ? $0 : nil }
+        let isUp = base.tracker.isRunning && status != .starting && status != .stopped && snapshotWait == nil
+        async let reports = volumes.reports(settings, isServerRunning: isUp)
+        var health = MemberHealth()
+        do throws(SQLError) {
+            if isUp {
+                let connection = try await SQLConnection.open(
+                    settings.localConnection(.restAPI), by: deadline, time: time)
+                try await ServerChecks(
+                    name: name, members: members, connection: connection, time: time, deadline: deadline
+                ).addFindings(to: &health)
+                await connection.close()
+            }
+        } catch {
+            // The member's state already shows a start or a shutdown.
+            let isChanging = if case .cannotConnect(.startingOrStopping, _) = error { true } else { false }
+            if base.tracker.isRunning, !isChanging { health.problems.append(failure("\(error)")) }
+        }
+        health.volumes = await reports
+        health.problems += await unwritableDirectories(of: ServerFiles(settings))
+        health.problems += health.volumes.compactMap { $0.problem(on: name) }
+        if base.tracker.isRunning, status.running.map({ $0.isPrimary || $0.isStreaming }) != true {
+            let directory = settings.dataDirectory
+            health.serverError = await offPool { ServerLogFile.current(in: directory).tail()?.currentServerError }
+        }
+        if let snapshotWait {
+            health.problems.append(
+                ClusterProblem(
+                    .replicaStarting, on: name, message: "\(name) is replicating, but accepts no connections yet.",
+                    advice: snapshotWait.advice))
+        }
+        health.limitsOfUpstream = await limitsOfUpstream(by: deadline)
+        return health
+    }
+
+    private func unwritableDirectories(of files: ServerFiles) async -> [ClusterProblem] {
+        await offPool { [name] in
+            [files.dataDirectory, files.walDirectory].filter { FileReading.exists($0) && !SystemInfo.isWritable($0) }
+                .map { path in
+                    let isReadOnly = (try? FileSystemSpace.at(path))?.isReadOnly == true
+                    let reason = isReadOnly ? "Read-only file system" : "Permission denied"
+                    return ClusterProblem(
+                        .directoryNotWritable, on: name,
+                        message: "PostgreSQL on \(name) cannot write to \"\(path)\": \(reason).",
+                        advice: isReadOnly
+                            ? "Check the kernel log for storage errors." : "Correct its owner and permissions.")
+                }
+        }
+    }
+
+    private func limitsOfUpstream(by deadline: Moment) async -> [String: String] {
+        let configured = restarts.pending.changes.mapValues(\.newValue)
+        guard base.instance.cluster.isStandbyCluster, !configured.isEmpty,
+            let report = try? await base.instance.controlDataReader.pgControldataOutput(by: deadline)
+        else { return [:] }
+        let lines = Dictionary(report.map { ($0.label, $0.value) }) { $1 }
+        return ServerParameters.raisedToPrimaryValues(Parameters(configured.map { ($0, $1) }), controlData: lines)
+            .pendingRestart.changes.mapValues(\.oldValue)
+    }
+}

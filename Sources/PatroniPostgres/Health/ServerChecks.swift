@@ -1,0 +1,106 @@
+// The checks that query the running server.
+
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniPlatform
+import PatroniSupport
+
+struct ServerChecks: Sendable {
+    let name: MemberName
+    /// The members of the cluster. Other replication clients report their position too rarely to be checked.
+    let members: [MemberName]
+    let connection: SQLConnection
+    let time: any TimeSource
+    let deadline: Moment
+
+    /// How long replication or replay must stand still with pending WAL to count as stalled.
+    private static let stallDuration = Duration.milliseconds(1200)
+    /// Less WAL than this might be one incomplete record, which cannot be replayed yet.
+    private static let minimumReplayBacklog = ByteCount(1 << 20)
+
+    func addFindings(to health: inout MemberHealth) async throws(SQLError) {
+        let row = try await connection.queryWithConfiguredSettings(Self.settingsQuery, by: deadline).first
+        health.synchronousCommit = row?["level"]
+        if let error = row?["file_error"] ?? row?["hba_error"] {
+            health.problems.append(
+                ClusterProblem(
+                    .invalidConfigurationFile, on: name,
+                    message: "PostgreSQL on \(name) has an invalid configuration: \(error).",
+                    advice: "Correct it. Until then, a reload might have no effect, and a restart might fail."))
+        }
+        if let row, let pending = row.int("pending"), row.bool("is_failing") || row.bool("is_overdue"), pending > 0 {
+            let state = row.bool("is_failing") ? "is failing" : "is more than 5 min behind"
+            health.problems.append(
+                ClusterProblem(
+                    .archivingFails, on: name,
+                    message: "WAL archiving on \(name) \(state), so WAL accumulates (files waiting: \(pending)).",
+                    advice: "Check archive_command and the PostgreSQL log. Do not delete files in pg_wal."))
+        }
+        health.problems += try await stallProblems()
+    }
+
+    /// `pg_file_settings` has the same error for an invalid value as for a change that requires a restart.
+    private static let settingsQuery = """
+        SELECT current_setting('synchronous_commit') AS level,
+         (SELECT concat(f.error, ' (', f.name || ' in ', f.sourcefile, ', line ' || f.sourceline, ')')
+          FROM pg_file_settings AS f LEFT JOIN pg_settings AS s ON lower(s.name) = lower(f.name)
+          WHERE f.error IS NOT NULL AND s.context IS DISTINCT FROM 'postmaster' LIMIT 1) AS file_error,
+         (SELECT concat('line ', line_number, ' of pg_hba.conf is invalid') FROM pg_hba_file_rules
+          WHERE error NOT LIKE '%cannot match%' LIMIT 1) AS hba_error,
+         (SELECT last_failed_time > coalesce(last_archived_time, '-infinity') FROM pg_stat_archiver) AS is_failing,
+         count(*) AS pending, min(modification) < now() - interval '5 min' AS is_overdue
+        FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready' AND (current_setting('archive_mode') = 'always'
+         OR current_setting('archive_mode') = 'on' AND NOT pg_is_in_recovery())
+        """
+
+    /// Returns the position of each consumer of WAL that is behind: the standbys by name, and the local replay without
+    /// a name.
+    private func laggingPositions() async throws(SQLError) -> [MemberName?: (at: LSN, isBlocked: Bool)] {
+        var positions: [MemberName?: (at: LSN, isBlocked: Bool)] = [:]
+        for row in try await connection.query(Self.lagQuery, by: deadline) {
+            guard let position = row.lsn("position"), let target = row.lsn("target") else { continue }
+            if let client = row["name"] {
+                guard let member = members.first(where: { $0.matches(MemberName(client)) }) else { continue }
+                positions[member] = (position, false)
+            } else if row.bool("is_blocked") || position.lag(behind: target) >= Self.minimumReplayBacklog {
+                positions[nil] = (position, row.bool("is_blocked"))
+            }
+        }
+        return positions
+    }
+
+    private static let lagQuery = """
+        SELECT * FROM (
+         SELECT application_name AS name, write_lsn AS position, false AS is_blocked,
+          CASE WHEN pg_is_in_recovery() THEN sent_lsn ELSE pg_current_wal_flush_lsn() END AS target
+         FROM pg_stat_replication WHERE state IN ('streaming', 'catchup')
+         UNION ALL SELECT NULL, pg_last_wal_replay_lsn(), EXISTS (\(RecoveryConflict.blockedReplayQuery)),
+          pg_last_wal_receive_lsn()
+         WHERE CASE WHEN pg_is_in_recovery() THEN NOT pg_is_wal_replay_paused() END
+          AND current_setting('recovery_min_apply_delay') = '0'
+        ) AS consumers WHERE position < target
+        """
+
+    private func stallProblems() async throws(SQLError) -> [ClusterProblem] {
+        var stalled = try await laggingPositions()
+        let end = time.now + Self.stallDuration
+        while !stalled.isEmpty, time.now < end {
+            await time.sleep(until: time.now + .milliseconds(50))
+            stalled = try await laggingPositions().filter { stalled[$0.key]?.at == $0.value.at }
+        }
+        return stalled.sorted { $0.key ?? name < $1.key ?? name }.map { standby, state in
+            if let standby {
+                return ClusterProblem(
+                    .replicationStalled, on: standby,
+                    message: "\(standby) is connected to \(name), but has not received the latest WAL.",
+                    advice: "Check the network between them, and the storage and the WAL receiver of \(standby).")
+            }
+            return ClusterProblem(
+                .replayStalled, on: name,
+                message: "WAL replay on \(name) is \(state.isBlocked ? "blocked by a query" : "making no progress").",
+                advice: state.isBlocked
+                    ? "End the long-running transaction on \(name), or lower max_standby_streaming_delay."
+                    : "Check the storage and the startup process of \(name).")
+        }
+    }
+}

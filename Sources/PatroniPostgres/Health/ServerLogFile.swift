@@ -1,0 +1,48 @@
+// Reads the end of PostgreSQL's log. All methods block.
+
+import PatroniPlatform
+import SystemPackage
+
+package struct ServerLogFile: Sendable {
+    /// A value of `log_destination`.
+    var format = "stderr"
+    var path: FilePath
+
+    static let listName = "current_logfiles"
+
+    /// Returns the logging collector's file, or else the agent's standard error, which the postmaster inherits.
+    package static func current(in dataDirectory: FilePath) -> ServerLogFile {
+        ofCollector(in: dataDirectory) ?? ServerLogFile(path: "/proc/self/fd/2")
+    }
+
+    static func ofCollector(in dataDirectory: FilePath) -> ServerLogFile? {
+        guard let text = try? FileReading.text(dataDirectory.appending(listName), limit: 8192) else { return nil }
+        // A line has the form `stderr log/postgresql.log`. If there are several formats, the first is used.
+        let words = text.prefix { !$0.isNewline }.split(separator: " ", maxSplits: 1).map { String($0) }
+        guard words.count == 2 else { return nil }
+        return ServerLogFile(format: words[0], path: dataDirectory.pushing(FilePath(words[1])))
+    }
+
+    /// Returns the last messages since the server's last start, or nil if the log is not a regular file.
+    func tail() -> ServerLogText? {
+        guard let lines = lastLines(bytes: 1 << 16) else { return nil }
+        // In every locale, each start first logs the server version. Earlier lines belong to a previous start.
+        let start = lines.lastIndex { $0.contains("PostgreSQL ") && $0.contains(", compiled by ") } ?? 0
+        return ServerLogText(lines[start...].joined(separator: "\n"), format: format)
+    }
+
+    /// Returns the last messages without those that can contain SQL text or rows, or nil if the log is not a regular
+    /// file.
+    package func excerptWithoutStatements() -> String? {
+        lastLines(bytes: 1 << 20).map { lines in
+            ServerLogText(lines.joined(separator: "\n"), format: format).messages.filter(\.isAboutServer)
+                .map { "\($0.prefix)\($0.severity):  \($0.text)\n" }.joined()
+        }
+    }
+
+    private func lastLines(bytes: Int) -> [Substring]? {
+        guard (try? FileReading.kind(path)) == .file, let end = try? FileReading.tail(of: path, atMost: bytes)
+        else { return nil }
+        return String(decoding: end, as: UTF8.self).split(whereSeparator: \.isNewline)
+    }
+}

@@ -1,0 +1,38 @@
+// A file that reserves space on the WAL volume, so that PostgreSQL can recover after the volume has filled up.
+
+import Glibc
+import PatroniPlatform
+import SystemPackage
+
+/// All methods block.
+struct WALReserve: Sendable {
+    let walDirectory: FilePath
+    let size: Int64
+
+    /// Backups skip the contents of `pg_wal`, and pg_rewind does not copy a file with this prefix.
+    var path: FilePath { walDirectory.appending("pgsql_tmp.reserve") }
+
+    private var currentSize: Int64 {
+        var info = stat()
+        return lstat(path.string, &info) == 0 ? Int64(info.st_size) : 0
+    }
+
+    /// Creates or resizes the file. It grows only while the volume has ample space.
+    func maintain() throws(FileError) {
+        let current = currentSize
+        if current > size { try FileTree.remove(path) }
+        guard size > 0, current != size, try FileSystemSpace.at(walDirectory).availableBytes >= 4 * size else { return }
+        let file = open(
+            path.string, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, GroupAccess.fileMode(in: walDirectory))
+        if file < 0 { throw FileError("create", path, .last) }
+        defer { close(file) }
+        errno = posix_fallocate(file, 0, Int(size))
+        if errno != 0 { throw FileError("allocate space for", path, .last) }
+    }
+
+    /// Releases half of the space if the volume is full, and returns whether it did. The other half is left for the
+    /// operator, because the cause would otherwise use up all of it.
+    func releaseHalfIfVolumeIsFull() -> Bool {
+        currentSize > size / 2 && FullVolume.isFull(walDirectory) && truncate(path.string, Int(size / 2)) == 0
+    }
+}

@@ -1,0 +1,117 @@
+// The catalogue of problems, and its presentation in the headline, `ready` and the notifications.
+
+import Glibc
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniSupport
+import Testing
+
+@Suite("Problems") struct ProblemTests {
+    private func codes(_ facts: ClusterFacts) -> [ProblemCode] { Assessment(facts).problems.map(\.code) }
+
+    private func readiness(_ facts: ClusterFacts) -> FailureReadiness.Verdict {
+        let reports = facts.responses.filter { $0.value.statusPage != nil }.mapValues { response in
+            MemberReport(
+                server: response.acceptsWrites
+                    ? .primary(LSN(67_109_184)) : .standby(LSN(67_109_184), isStreaming: true))
+        }
+        let live = LiveCluster(cluster: facts.cluster, settings: facts.settings, wallTime: Scene.noon, reports: reports)
+        var readiness = FailureReadiness(live, FailureBudget())
+        readiness.apply(Assessment(facts), at: Scene.noon)
+        return readiness.verdict
+    }
+
+    @Test func `the manual lists the catalogue`() {
+        let path = "\(#filePath)".components(before: "/Tests/") + "/docs/problems.md"
+        let page = HeadlineTests.read(path)
+        let rows = ProblemCode.allCases.map { code in
+            let entry = code.entry
+            return
+                "| `\(code.rawValue)` | \(entry.severity.rawValue) | \(entry.meaning) | [\(entry.manual)](\(entry.manual)) |"
+        }
+        let expected =
+            page.components(before: "| Code |") + "| Code | Severity | Meaning | See |\n|---|---|---|---|\n"
+            + rows.map { $0 + "\n" }.joined()
+        if getenv("UPDATE_DOCS") != nil { try? HeadlineTests.write(expected, to: path) }
+        #expect(HeadlineTests.read(path) == expected, "run make docs")
+    }
+
+    @Test func `a headline is good exactly if no problem is a risk`() {
+        for scene in Scene.all.flatMap(\.scenes) {
+            let assessment = Assessment(scene.facts)
+            let hasRisk = assessment.problems.contains { $0.severity != .info }
+            #expect((assessment.headline.level != .good) == hasRisk, "\(scene.name)")
+            #expect(!assessment.headline.advice.hasPrefix("No action") || assessment.problems.isEmpty, "\(scene.name)")
+        }
+    }
+
+    @Test func `one problem does not hide another`() {
+        var facts = Scene.healthy
+        facts.settings.isPaused = true
+        facts.state("pg3", .stopped)
+        facts.why("pg2", "problems", [["code": "from-a-newer-release", "evidence": "It is odd.", "member": "pg2"]])
+        #expect(codes(facts) == [.maintenanceMode, .replicaDown, .other])
+        #expect(Assessment(facts).headline.details.count == 2)
+    }
+
+    @Test func `a member without checks prevents the reassurance`() {
+        var facts = Scene.healthy
+        #expect(Assessment(facts).headline.advice.hasPrefix("No action needed"))
+        facts.responses["pg2"]?.whyResponse = nil
+        #expect(!Assessment(facts).headline.advice.hasPrefix("No action needed"))
+    }
+
+    @Test func `a failure counts before the member key shows it`() {
+        var facts = Scene.healthy
+        facts.set("pg2", "replication_state", .null)
+        #expect(codes(facts) == [.notStreaming])
+    }
+
+    @Test func `the advice to wait expires, and PostgreSQL's error replaces it`() {
+        var facts = Scene.healthy
+        facts.state("pg3", .starting)
+        facts.why("pg3", "server_error", "an unknown error")
+        facts.why("pg3", "state_since", .string((Scene.noon - .seconds(5)).iso8601()))
+        #expect(Assessment(facts).problems.first?.advice == "Wait a few seconds.")
+        facts.why("pg3", "state_since", .string((Scene.noon - .seconds(180)).iso8601()))
+        #expect(Assessment(facts).problems.first?.advice.hasSuffix("an unknown error.") == true)
+    }
+
+    @Test func `a member that is being rewound is not reported as down`() {
+        var facts = Scene.healthy
+        facts.state("pg3", .stopped)
+        facts.why("pg3", "rejoining", "rewind")
+        #expect(codes(facts) == [.replicaStarting])
+    }
+
+    @Test func `no restart is advised for a limit that the remote primary requires`() {
+        var facts = Scene.healthy
+        facts.settings.standbyCluster = StandbyClusterSource(["host": "remote"])
+        facts.set("pg1", "replication_state", "streaming")
+        facts.change("pg2") { ($0.pendingRestart, $0.pendingRestartReason) = (true, ["max_connections": [:]]) }
+        #expect(codes(facts) == [.pendingRestart])
+        facts.why("pg2", "limits_of_upstream", ["max_connections": "60"])
+        #expect(codes(facts) == [.limitBelowUpstream])
+    }
+
+    @Test func `a cluster is not ready with a stopped or missing member`() {
+        var (stopped, missing, silent) = (Scene.healthy, Scene.healthy, Scene.healthy)
+        stopped.state("pg3", .stopped)
+        missing.cluster.status.retainedSlots = ["pg4"]
+        silent.silence("pg3")
+        #expect([Scene.healthy, stopped, missing].map(readiness) == [.ready, .notReady, .notReady])
+        #expect(readiness(silent) != .ready)
+    }
+
+    @Test func `a lasting problem is notified once, and again when it ends`() {
+        var monitor = ProblemEventMonitor()
+        let problems = [ProblemCode.diskFilling, .pendingRestart, .notStreaming].map {
+            ClusterProblem($0, on: "pg2", message: "Evidence.", advice: "Remedy.")
+        }
+        let events = [(0, problems), (59, problems), (60, problems), (120, problems), (180, []), (240, [])].map {
+            monitor.check($1, leader: "pg1", delay: .seconds(60), at: Moment(nanoseconds: 0) + .seconds($0)).map(
+                \.event)
+        }
+        #expect(events == [[], [], [.problem], [], [.problemResolved], []])
+    }
+}
