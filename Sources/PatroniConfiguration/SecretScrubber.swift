@@ -1,5 +1,6 @@
 // Removes a configuration's secrets from text that leaves the cluster.
 
+import Glibc
 import PatroniSupport
 
 /// Masks settings by their names, and removes the values of those settings from any other text.
@@ -21,7 +22,8 @@ package struct SecretScrubber: Sendable {
         var found: Set<String> = []
         for tree in configurations {
             _ = Self.transform(.object(tree), at: []) { text, treatment in
-                found.formUnion(Self.secrets(in: text, treatment))
+                found.formUnion(
+                    Self.secrets(in: text, treatment).flatMap { $0.split(separator: "\n").map { String($0) } })
                 return text
             }
         }
@@ -29,10 +31,14 @@ package struct SecretScrubber: Sendable {
     }
 
     package func scrub(_ text: String) -> String {
-        var bytes = Array(text.utf8)
-        for secret in secrets { bytes.replace(secret.utf8, with: Self.mask.utf8) }
-        return String(decoding: bytes, as: UTF8.self).split(separator: "\n", omittingEmptySubsequences: false)
-            .map { Redaction.redactText(String($0)) }.joined(separator: "\n")
+        text.utf8.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).map { bytes in
+            var line = String(Substring(bytes))
+            // Few lines contain a secret, and `strstr` is much faster than the replacement.
+            for secret in secrets where strstr(line, secret) != nil {
+                line = String(decoding: Array(line.utf8).replacing(secret.utf8, with: Self.mask.utf8), as: UTF8.self)
+            }
+            return Redaction.redactText(line)
+        }.joined(separator: "\n")
     }
 
     package func scrub(_ json: JSON) -> JSON {

@@ -25,7 +25,8 @@ extension IntegrationTests {
             let ours = try await Lab.shared.value.ours
             var options = ClusterOptions()
             options.dynamicPostgres = [
-                "wal_reserve_size: 16MB", "parameters: {archive_mode: 'on', archive_command: 'true'}",
+                "wal_reserve_size: 16MB",
+                "parameters: {archive_mode: 'on', archive_command: 'true', max_prepared_transactions: 1}",
             ]
             options.postgres = ["callbacks: {on_stop: '/bin/true planted-argument'}"]
             try await TestCluster.with(.embedded, members: [ours, ours], options: options) { cluster in
@@ -37,15 +38,28 @@ extension IntegrationTests {
                 let receiver = try await replica.sql("SELECT pid FROM pg_stat_wal_receiver")
                 try await Shell.check("kill -STOP \(receiver)")
                 try await leader.sql("CREATE TABLE t ()")
-                try await expect([.replicationStalled, .noFailoverCandidate], on: leader)
+                try await expect([.replicationStalled, .noFailoverCandidate, .processSuspended], on: leader)
                 #expect(try await leader.control("ready").status == 1)
                 try await Shell.check("kill -CONT \(receiver)")
+
+                try await leader.sql("BEGIN; LOCK TABLE t; PREPARE TRANSACTION 'a'")
+                let psql =
+                    "\(cluster.lab.postgresPrograms)/psql -X \(Shell.quoted(TestMember.conninfo([leader.postgresPort])))"
+                async let blocked = Shell.check("\(psql) -c 'TABLE t'", seconds: 90)
+                try await expect([.sessionsBlocked], on: leader)
+                try await leader.sql("ROLLBACK PREPARED 'a'")
+                _ = try await blocked
 
                 try await leader.sql("ALTER SYSTEM SET archive_command = 'false planted-argument'")
                 try await leader.sql("SELECT pg_reload_conf(), pg_create_restore_point('a'), pg_switch_wal()")
                 try await Shell.check(
                     "cd \(replica.dataDirectory); echo 'work_mem = 4G' >> postgresql.base.conf; chmod 500 .")
-                try await expect([.archivingFails, .invalidConfigurationFile, .directoryNotWritable], on: leader)
+                try await leader.sql("CHECKPOINT")
+                try await Shell.check(
+                    "chmod 0 \(leader.dataDirectory)/" + (try await leader.sql("SELECT pg_relation_filepath('t')")))
+                _ = try? await leader.sql("TABLE t")
+                try await expect(
+                    [.serverError, .archivingFails, .invalidConfigurationFile, .directoryNotWritable], on: leader)
                 try await Shell.check("chmod 700 \(replica.dataDirectory)")
 
                 try await expectWarningsAboutIneffectiveChanges(on: leader)

@@ -145,6 +145,12 @@ import Testing
         #expect(lineage.history.historyFileText == "1\t0/5000100\trestore\n3\t0/7000100\tfailover\n")
     }
 
+    @Test func `a segment with two promotions is requested on three timelines`() {
+        let history = TimelineHistory(historyFile: "1\t0/5000100\tfailover\n2\t0/5000900\tfailover\n")
+        let lineage = WALLineage(timeline: Timeline(3), history: history, segmentSize: Self.size)
+        #expect([4, 5, 6].map { lineage.timelines(inSegment: $0).map(\.rawValue) } == [[1], [1, 2, 3], [3]])
+    }
+
     @Test func `a restore test is due after its interval, and sooner after a failure`() {
         var record = RestoreTestRecord(succeededAt: Self.time(day: 0))
         #expect(RestoreTestRecord().isDue(every: 7, at: Self.time(day: 0)))

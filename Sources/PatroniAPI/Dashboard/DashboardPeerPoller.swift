@@ -20,7 +20,9 @@ struct DashboardPeerPoller {
             async let page = backend.fetchJSON("patroni", from: member)
             async let why = includesHistory ? backend.fetchJSON("why", from: member) : nil
             var response = MemberResponse(status: .unreachable("no response"))
-            if let page = await page, page.object != nil { response.status = .reachable(page) }
+            if let page = await page, page.object != nil {
+                (response.status, response.receivedAt) = (.reachable(page), time.wallTime)
+            }
             if member.name == leader || response.acceptsWrites {
                 response.writeReport = WriteReport(json: await backend.fetchJSON("writes", from: member))
             }

@@ -51,6 +51,7 @@ actor ProblemMonitor {
     /// On the leader, this writes nothing, so that an idle cluster generates no WAL.
     private func facts() async -> ClusterFacts {
         let snapshot = await liveStatus.status(since: time.now - .seconds(1), timeout: .seconds(2)).snapshot
+        let receivedAt = time.wallTime
         let known = snapshot.cluster ?? snapshot.lastClusterWithLeader ?? Cluster()
         absentMembers.update(with: known, at: time.wallTime)
         let others = absentMembers.allMembers.filter { $0.name != snapshot.name }
@@ -63,6 +64,7 @@ actor ProblemMonitor {
         responses[snapshot.name] = MemberResponse(
             status: .reachable(.object(StatusPage.json(snapshot, now: time.now))), whyResponse: .object(why.json),
             writeReport: await writes)
+        responses[snapshot.name]?.receivedAt = receivedAt
         return ClusterFacts(
             seenBy: snapshot, cluster: known, responses: responses, absentSince: absentMembers.absentSince,
             at: time.wallTime)

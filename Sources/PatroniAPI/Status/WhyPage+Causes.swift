@@ -17,6 +17,7 @@ extension WhyPage {
         if [.creatingReplica, .starting, .running].contains(snapshot.state) {
             page["rebuild"] = snapshot.diagnosticConditions.rebuild?.json
         }
+        page["dcs_write_error"] = snapshot.dcsWriteError.map(JSON.string)
         page["state_since"] = stateSince.map { .string($0.iso8601()) }
         if case .rewind? = snapshot.job { page["rejoining"] = "rewind" }
         if case .checkDivergence? = snapshot.job, snapshot.server == .stopped { page["rejoining"] = "recovery" }

@@ -11,7 +11,7 @@ import SystemPackage
 struct MemberReportCollector: MemberReportCollecting {
     let agent: Agent
 
-    private static let maximumFileSize = 2 << 20
+    private static let maximumFileSize = 1 << 20
 
     func files(including pages: JSONObject) async -> JSONObject {
         let configuration = await agent.configuration

@@ -65,6 +65,13 @@ package struct WALLineage: Sendable, Hashable {
         return WALSegmentName(owner, number: number, segmentSize: segmentSize)
     }
 
+    /// Returns the timelines on which a replica requests segment `number`, in order.
+    package func timelines(inSegment number: UInt64) -> [Timeline] {
+        history.rows.filter { $0.switchpoint.rawValue / segmentSize == number }.map(\.timeline) + [
+            segment(number).timeline
+        ]
+    }
+
     package func number(of segment: WALSegmentName) -> UInt64 { segment.number(segmentSize: segmentSize) }
 
     /// Returns false for a segment of a timeline, or of the end of a timeline, that this lineage has abandoned.

@@ -114,17 +114,21 @@ package final class ReplicaRebuilder {
             source.systemIdentifier == replica.systemIdentifier
         else { return }
         let lineage = WALLineage(timeline: source.timeline, history: source.history, segmentSize: source.segmentSize)
-        func isRemoved(_ number: UInt64) async -> Bool {
-            let obstacle = await source.streamingObstacle(atSegment: number, on: lineage.segment(number).timeline)
-            return if case .walRemoved = obstacle { true } else { false }
+        func isRemoved(_ number: UInt64, on timelines: [Timeline]? = nil) async -> Bool {
+            for timeline in timelines ?? [lineage.segment(number).timeline] {
+                if case .walRemoved = await source.streamingObstacle(atSegment: number, on: timeline) { return true }
+            }
+            return false
         }
         func firstMissing(from start: UInt64) async -> UInt64 {
             await offPool { (start...).first { !replica.hasComplete(lineage.segment($0).description) } ?? start }
         }
         let first = await firstMissing(from: replica.replayed.rawValue / source.segmentSize)
-        let needsFetch = await isRemoved(first)
+        // After two promotions within one segment, the server cannot send that segment on the oldest timeline, because
+        // the second promotion has renamed the file. The archive has a replacement once the segment is complete.
+        let needsFetch = await isRemoved(first, on: lineage.timelines(inSegment: first))
         hasRemovedWAL = !needsFetch && first > replica.replayed.rawValue / source.segmentSize
-        guard needsFetch else { return }
+        guard needsFetch, first < source.position.rawValue / source.segmentSize else { return }
         let repository = try await RebuildRepository(settings, of: server, member, source: source)
         base.log.info("fetching WAL from the backup repository, because \(lineage.segment(first)) has been removed")
         base.rebuildProgress.begin(.fetchWAL)

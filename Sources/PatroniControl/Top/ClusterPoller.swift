@@ -105,7 +105,7 @@ struct ClusterPoller {
                 answer.status = .unreachable("the response is not a JSON object")
                 return (answer, nil)
             }
-            answer.status = .reachable(json)
+            (answer.status, answer.receivedAt) = (.reachable(json), session.now)
         } catch {
             answer.status = .unreachable("\(error)")
             return (answer, WhyReport.Response(member: member.name, kind: .unreachable("\(error)")))

@@ -79,6 +79,8 @@ package struct MemberResponse: Sendable {
     package var writeReport: WriteReport?
     /// How far the member's clock is ahead of the local clock.
     package var clockAhead: Duration
+    /// When ``status`` arrived, if the other responses have delayed the assessment.
+    package var receivedAt: WallTime?
 
     package init(
         status: Status, whyResponse: JSON? = nil, writeReport: WriteReport? = nil, clockAhead: Duration = .zero

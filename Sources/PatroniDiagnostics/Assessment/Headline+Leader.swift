@@ -212,7 +212,9 @@ extension Assessment {
                 """
         }
         if streams.isEmpty { return "No replica is streaming from \(leader). Bring a replica back online." }
-        return "Check the storage and network of \(chosen.map(\.name).joinedAsList("and"))."
+        let stalled = chosen.filter { stallProblem(of: MemberName($0.name)) != nil }
+        return
+            "Check the storage and network of \((stalled.isEmpty ? chosen : stalled).map(\.name).joinedAsList("and"))."
     }
 
     // MARK: Warnings while writes work

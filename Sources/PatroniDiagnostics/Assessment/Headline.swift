@@ -157,7 +157,7 @@ extension Assessment {
         guard let seen = response.dcsLastSeen, response.whyResponse != nil || facts.dcsError != nil else {
             return false
         }
-        return facts.observedAt - seen > maximumDCSContactInterval
+        return (response.receivedAt ?? facts.observedAt) - seen > maximumDCSContactInterval
     }
 
     /// Whether the DCS is considered down: either no reachable member can reach it, or this process cannot read it and

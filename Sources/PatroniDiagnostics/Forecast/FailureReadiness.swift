@@ -111,7 +111,7 @@ package struct FailureReadiness: Sendable, Hashable {
 
     /// These problems already are the one failure that the cluster has to tolerate.
     private static let codesOfLostRedundancy: Set<ProblemCode> = [
-        .needsReinit, .replicationStalled, .directoryNotWritable, .virtualIP,
+        .needsReinit, .replicationStalled, .directoryNotWritable, .dcsWriteFails, .virtualIP,
     ]
 
     /// Creates a result with the verdict `unknown`, for when the DCS is unreachable. The cluster's status summary is
@@ -172,7 +172,8 @@ package struct FailureReadiness: Sendable, Hashable {
         if case .unreplicatedWAL(_, let limit) = forecast.loss, let most = budget.maximumDataLoss, limit > most {
             found.append(
                 Problem(
-                    text: "up to \(limit) of committed changes could be lost, which exceeds the limit of \(most)",
+                    text:
+                        "up to \(limit.humanReadable) of committed changes could be lost, which exceeds the limit of \(most.humanReadable)",
                     advice: "To prevent data loss, set synchronous_mode to \"on\" or \"quorum\"."
                         + (most == .zero ? "" : " Alternatively, set maximum_lag_on_failover to \(most.bytes).")))
         }

@@ -74,7 +74,8 @@ extension Forecast {
         case .unreplicatedWAL(let now, let limit):
             """
             Expected data loss: any WAL that the new leader has not received (currently \
-            \(now == .zero ? "none" : "\(now)")). The worst case is \(limit) (maximum_lag_on_failover) plus any WAL \
+            \(now == .zero ? "none" : now.humanReadable)). The worst case is \(limit.humanReadable) \
+            (maximum_lag_on_failover) plus any WAL \
             written since the current leader last reported its LSN.
             """
         }

@@ -86,13 +86,34 @@ extension Assessment {
             switch problem.code {
             case .archivingFails: response?.whyResponse?["backup"]?["problems"]?.array?.isEmpty != false
             case .checkFailed: !member.isLeader || outage == nil
+            case .diskFilling:
+                directoryOnFullVolume(of: name) == nil || !problem.advice.hasPrefix(VolumeReport.generalAdvice)
             default: !members.contains { $0.problem == problem }
             }
         }
         for (slot, state) in response?.statusPage?["slot_problems"]?.object?.pairs ?? [] {
             problems.append(ClusterProblem(slot: slot, on: name, state: state.string ?? "", isLeader: member.isLeader))
         }
-        guard member.problem == nil, outage == nil else { return problems }
+        if let delay = applyDelay(of: name), !member.isLeader,
+            facts.cluster.member(name)?.isEligibleForPromotion == true
+        {
+            problems.append(
+                ClusterProblem(
+                    .delayedCandidate, on: name,
+                    message: "\(name) has recovery_min_apply_delay = \(delay), but can be promoted.",
+                    advice:
+                        "Remove the setting, or tag \(name) as a delayed replica with nofailover, nosync and noloadbalance."
+                ))
+        }
+        if let error = response?.whyResponse?["dcs_write_error"]?.string, !hasLostDCS(member), facts.dcsError == nil {
+            problems.append(
+                ClusterProblem(
+                    .dcsWriteFails, on: name, message: "\(name) could not write to the DCS: \(error)".withFullStop,
+                    advice: "Fix the DCS, because a failover requires writes."))
+        }
+        guard member.problem == nil, outage == nil, !problems.contains(where: { $0.code == .checkFailed }) else {
+            return problems
+        }
         if hasLostDCS(member) {
             problems.append(
                 ClusterProblem(

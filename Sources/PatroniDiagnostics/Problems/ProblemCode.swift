@@ -31,6 +31,7 @@ package enum ProblemCode: String, Sendable, CaseIterable {
     case replicationLag = "replication-lag"
     case replayStalled = "replay-stalled"
     case outdatedTimeline = "outdated-timeline"
+    case delayedCandidate = "delayed-candidate"
     case noFailoverCandidate = "no-failover-candidate"
     case commitsNotSynchronous = "commits-not-synchronous"
     case sitePolicy = "site-policy"
@@ -43,6 +44,10 @@ package enum ProblemCode: String, Sendable, CaseIterable {
     case backup
     case slotUnusable = "slot-unusable"
     case invalidConfigurationFile = "invalid-configuration-file"
+    case processSuspended = "process-suspended"
+    case sessionsBlocked = "sessions-blocked"
+    case serverError = "server-error"
+    case dcsWriteFails = "dcs-write-fails"
     case etcd
     case virtualIP = "virtual-ip"
     case other
@@ -105,6 +110,7 @@ extension ProblemCode {
         case .replicationLag: Entry(.warning, "A replica exceeds `maximum_lag_on_failover`.", Self.replication)
         case .replayStalled: Entry(.warning, "WAL replay is paused, blocked or stuck.", Self.replication)
         case .outdatedTimeline: Entry(.warning, "A replica is on an earlier timeline.", Self.replication)
+        case .delayedCandidate: Entry(.warning, "A delayed replica can be promoted.", "delayed-replica.md")
         case .noFailoverCandidate: Entry(.warning, "No replica could be promoted.", "runbooks/no-leader.md")
         case .commitsNotSynchronous: Entry(.warning, "`synchronous_commit` skips the standbys.", "replication.md")
         case .sitePolicy: Entry(.warning, "`synchronous_cross_site` is not in effect.", "two-data-centres.md")
@@ -117,6 +123,10 @@ extension ProblemCode {
         case .backup: Entry(.warning, "The built-in backups report a problem.", "backups.md")
         case .slotUnusable: Entry(.warning, "A slot is missing or unusable.", "operations.md#replication-slots")
         case .invalidConfigurationFile: Entry(.warning, "A PostgreSQL file has an error.", "changing-settings.md")
+        case .processSuspended: Entry(.warning, "A server process is stopped by a signal.", "problems.md#checks")
+        case .sessionsBlocked: Entry(.warning, "An inactive transaction blocks sessions.", "problems.md#checks")
+        case .serverError: Entry(.warning, "The log has an error about files or resources.", "problems.md#checks")
+        case .dcsWriteFails: Entry(.warning, "The DCS responds, but rejects writes.", "why.md#availability")
         case .etcd: Entry(.warning, "The cluster's etcd or its maintenance has a problem.", "etcd.md")
         case .virtualIP: Entry(.warning, "The virtual IP might not follow the leader.", "virtual-ip.md#troubleshooting")
         case .other: Entry(.warning, "An agent reports something else, which is quoted.", "why.md#symptoms")

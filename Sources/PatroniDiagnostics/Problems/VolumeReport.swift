@@ -17,6 +17,8 @@ package struct VolumeReport: Sendable, Hashable {
     /// From this percentage, every volume is reported.
     private static let unconditionalPercentage = 90
 
+    static let generalAdvice = "Find out with \"du\" what uses the space, or enlarge the volume."
+
     package var json: JSON {
         [
             "path": .string(path), "size": .int(usage.size), "available": .int(usage.available),
@@ -27,7 +29,8 @@ package struct VolumeReport: Sendable, Hashable {
     package func problem(on member: MemberName) -> ClusterProblem? {
         let isAtRisk = timeUntilFull != nil || cause != nil
         guard usage.percentage >= (isAtRisk ? Self.warningPercentage : Self.unconditionalPercentage) else { return nil }
-        let estimate = timeUntilFull.map { ", and will be full in about \($0.roundedDescription)" } ?? ""
+        let remaining = timeUntilFull.flatMap { $0 < .seconds(1) ? nil : $0.roundedDescription }
+        let estimate = remaining.map { ", and will be full in about \($0)" } ?? ""
         let state = "\(usage.percentage)% full (\(ByteCount(usage.available).humanReadable) free)"
         let (evidence, advice) = explanation
         return ClusterProblem(
@@ -48,10 +51,7 @@ package struct VolumeReport: Sendable, Hashable {
         case .tables: return (" Tables and indexes are growing.", "Enlarge the volume, or delete data.")
         case .temporaryFiles:
             return (" Queries are writing temporary files.", "Cancel those queries, and set temp_file_limit.")
-        case nil:
-            return (
-                "", "Find out with \"du\" what uses the space, or enlarge the volume. Do not delete files in pg_wal."
-            )
+        case nil: return ("", "\(Self.generalAdvice) Do not delete files in pg_wal.")
         }
     }
 }

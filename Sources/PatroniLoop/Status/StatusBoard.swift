@@ -12,6 +12,7 @@ final class StatusBoard {
     private var sealedFailoverCounts = StatusSnapshot.SealedFailoverCounts()
     /// The most recent WAL that this member had to discard.
     private(set) var lostWAL: DivergedWAL?
+    private var dcsWriteError: DCSError?
     private var cancelledSwitchover: CancelledSwitchover?
     private var lastChange: (state: MemberState, role: MemberRole, at: Moment)?
 
@@ -75,6 +76,7 @@ final class StatusBoard {
         statusHolder.setNextCycleDeadline(start + settings.loopWait)
     }
 
+    func recordDCSWriteError(_ error: DCSError?) { dcsWriteError = error }
     func countTakeover() { sealedFailoverCounts.takeovers += 1 }
     func countSuspension() { sealedFailoverCounts.suspensions += 1 }
     func recordLostWAL(_ loss: DivergedWAL?) { lostWAL = loss }
@@ -123,6 +125,7 @@ final class StatusBoard {
         if cluster.rollbackDetector.reconciledPlans != nil {
             snapshot.replacedData = cluster.lastKnown.flatMap(ReplacedData.init(in:))
         }
+        snapshot.dcsWriteError = dcsWriteError.map { Redaction.redactText("\($0)") }
         snapshot.lastDivergedWAL = lostWAL
         snapshot.lastCancelledSwitchover = cancelledSwitchover
         snapshot.lastClusterWithLeader = cluster.lastWithLeader

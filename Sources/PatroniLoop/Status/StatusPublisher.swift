@@ -80,14 +80,18 @@ final class StatusPublisher {
             return await self.duplicates.write(member, by: deadline)
         }
         async let memberOutcome = writeMemberKey()
+        var writeError: DCSError?
+        defer { board.recordDCSWriteError(writeError) }
         if lease.isValid, let status = makeLeaderStatus() {
             if case .unknown(let failure) = await dcs.writeStatus(status, by: deadline) {
                 log.warning("could not write the leader's LSN to the DCS: \(failure)")
+                writeError = failure
             }
             await publishFailsafeKey(by: deadline)
         }
         if case .unknown(let failure) = await memberOutcome {
             log.warning("could not update this member's key in the DCS: \(failure)")
+            writeError = failure
         } else {
             citusWorker.memberWasPublished(member)
         }

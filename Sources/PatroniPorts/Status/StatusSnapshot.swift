@@ -48,6 +48,8 @@ package struct StatusSnapshot: Sendable, Hashable {
     package var settings: ClusterSettings
     /// When the DCS last responded, in seconds since 1970 (API-081).
     package var dcsLastSeen: Int64
+    /// Why the last update of this member's keys failed.
+    package var dcsWriteError: String?
     /// The last known `failsafe` map, or nil if the key holds no map (API-064).
     package var failsafeMembers: [MemberName: String]?
     /// The time until which failsafe mode is active on this member, either as the primary or as a member that has

@@ -14,7 +14,8 @@ final class HealthInspector {
     private static let responseTimeout = Duration.milliseconds(1800)
     /// How long a result is reused.
     private static let lifetime = Duration.seconds(1)
-    /// How long a result replaces that of a check that is late.
+    /// How long the problems of a result are reported if the next check is late. A result without problems is never
+    /// used in that way.
     private static let fallbackLifetime = Duration.seconds(15)
     private static let sampleInterval = Duration.seconds(2)
 
@@ -27,6 +28,7 @@ final class HealthInspector {
     /// Nil while a sample is being taken.
     private var nextSample: Moment? = Moment(nanoseconds: 0)
     private var lastReserveError: FileError?
+    private var logErrors = LogErrorMonitor()
 
     init(_ base: BaseComponents, restarts: PendingRestartTracker) {
         (self.base, self.restarts, volumes) = (base, restarts, VolumeMonitor(time: base.time))
@@ -43,6 +45,11 @@ final class HealthInspector {
         nextSample = nil
         Task {
             await maintainReserve(isServerRunning: isRunning)
+            logErrors = await offPool { [logErrors, directory = base.instance.settings.dataDirectory, now = time.now] in
+                var monitor = isRunning ? logErrors : LogErrorMonitor()
+                if isRunning { monitor.mark(.current(in: directory), at: now) }
+                return monitor
+            }
             await volumes.sample(base.connections.settings, isServerRunning: isRunning)
             nextSample = time.now + Self.sampleInterval
         }
@@ -72,16 +79,18 @@ final class HealthInspector {
             }
         }
         if let health = await pending.value(by: time.now + Self.responseTimeout, time: time) { return health }
-        if let lastResult, time.now - lastResult.at < Self.fallbackLifetime { return lastResult.health }
+        if let lastResult, time.now - lastResult.at < Self.fallbackLifetime, !lastResult.health.problems.isEmpty {
+            return lastResult.health
+        }
         var health = MemberHealth()
-        health.problems = [failure("PostgreSQL or its storage did not respond in time")]
+        health.problems = [failure("the checks timed out", advice: "Check its load, its processes and its storage.")]
         return health
     }
 
-    private func failure(_ reason: String) -> ClusterProblem {
+    private func failure(_ reason: String, advice: String) -> ClusterProblem {
         ClusterProblem(
             .checkFailed, on: name, message: "Could not check \(name): \(Redaction.redactText(reason))".withFullStop,
-            advice: "Check the PostgreSQL log, the processes and the storage of \(name).")
+            advice: advice)
     }
 
     private func runChecks(members: [MemberName]) async -> MemberHealth {
@@ -102,10 +111,14 @@ final class HealthInspector {
         } catch {
             // The member's state already shows a start or a shutdown.
             let isChanging = if case .cannotConnect(.startingOrStopping, _) = error { true } else { false }
-            if base.tracker.isRunning, !isChanging { health.problems.append(failure("\(error)")) }
+            if base.tracker.isRunning, !isChanging {
+                let advice = LoginRefusal(error)?.advice ?? "Check the PostgreSQL log on \(name)."
+                health.problems.append(failure("\(error)", advice: advice))
+            }
         }
         health.volumes = await reports
         health.problems += await unwritableDirectories(of: ServerFiles(settings))
+        if isUp { health.problems += await suspendedProcesses() + recentErrors(in: settings.dataDirectory) }
         health.problems += health.volumes.compactMap { $0.problem(on: name) }
         if base.tracker.isRunning, status.running.map({ $0.isPrimary || $0.isStreaming }) != true {
             let directory = settings.dataDirectory
@@ -119,6 +132,30 @@ final class HealthInspector {
         }
         health.limitsOfUpstream = await limitsOfUpstream(by: deadline)
         return health
+    }
+
+    private func suspendedProcesses() async -> [ClusterProblem] {
+        guard let postmaster = base.tracker.runningPostmaster, !postmaster.isSuspended,
+            let process = await postmaster.children().first(where: { $0.isSuspended && !$0.isClientBackend })
+        else { return [] }
+        let kind = process.isWALSender ? "walsender" : process.title.split(separator: ": ").last?.prefix { $0 != " " }
+        return [
+            ClusterProblem(
+                .processSuspended, on: name,
+                message: "The \(kind ?? "server") process of PostgreSQL on \(name) has been stopped by a signal.",
+                advice: "Resume it with \"kill -CONT \(process.pid)\".")
+        ]
+    }
+
+    private func recentErrors(in directory: FilePath) async -> [ClusterProblem] {
+        guard let error = await offPool({ [logErrors] in logErrors.recentError(in: .current(in: directory)) }) else {
+            return []
+        }
+        return [
+            ClusterProblem(
+                .serverError, on: name, message: "PostgreSQL on \(name) has recently logged: \(error)".withFullStop,
+                advice: "See its log for the details.")
+        ]
     }
 
     private func unwritableDirectories(of files: ServerFiles) async -> [ClusterProblem] {

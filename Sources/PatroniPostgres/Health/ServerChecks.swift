@@ -14,7 +14,7 @@ struct ServerChecks: Sendable {
     let deadline: Moment
 
     /// How long replication or replay must stand still with pending WAL to count as stalled.
-    private static let stallDuration = Duration.milliseconds(1200)
+    private static let stallDuration = Duration.seconds(1)
     /// Less WAL than this might be one incomplete record, which cannot be replayed yet.
     private static let minimumReplayBacklog = ByteCount(1 << 20)
 
@@ -36,8 +36,27 @@ struct ServerChecks: Sendable {
                     message: "WAL archiving on \(name) \(state), so WAL accumulates (files waiting: \(pending)).",
                     advice: "Check archive_command and the PostgreSQL log. Do not delete files in pg_wal."))
         }
+        if let blocker = try await connection.query(Self.blockerQuery, by: deadline).first {
+            let pid = blocker.int("pid") ?? 0
+            let holder = pid == 0 ? "a prepared transaction" : "session \(pid), which is idle in a transaction"
+            health.problems.append(
+                ClusterProblem(
+                    .sessionsBlocked, on: name, message: "Sessions on \(name) are waiting for a lock of \(holder).",
+                    advice: pid == 0
+                        ? "Find it in pg_prepared_xacts, and commit it or roll it back."
+                        : "End that transaction, for example with pg_terminate_backend(\(pid))."))
+        }
         health.problems += try await stallProblems()
     }
+
+    /// Selects a holder of a lock that is not working. `pg_blocking_pids` is expensive, and returns 0 for a prepared
+    /// transaction.
+    private static let blockerQuery = """
+        SELECT blocker.pid FROM (SELECT pid FROM pg_stat_activity WHERE wait_event_type = 'Lock'
+          AND wait_event <> 'advisory' AND query_start < now() - interval '5 s' ORDER BY query_start LIMIT 3) AS waiter,
+         unnest(pg_blocking_pids(waiter.pid)) AS blocker (pid) LEFT JOIN pg_stat_activity AS holder ON holder.pid = blocker.pid
+        WHERE blocker.pid = 0 OR holder.state LIKE 'idle in%' AND holder.state_change < now() - interval '5 s' LIMIT 1
+        """
 
     /// `pg_file_settings` has the same error for an invalid value as for a change that requires a restart.
     private static let settingsQuery = """

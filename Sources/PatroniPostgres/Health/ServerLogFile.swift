@@ -1,5 +1,6 @@
 // Reads the end of PostgreSQL's log. All methods block.
 
+import Glibc
 import PatroniPlatform
 import SystemPackage
 
@@ -23,6 +24,12 @@ package struct ServerLogFile: Sendable {
         return ServerLogFile(format: words[0], path: dataDirectory.pushing(FilePath(words[1])))
     }
 
+    /// Zero if the log is not a regular file.
+    var size: Int {
+        var info = stat()
+        return stat(path.string, &info) == 0 && info.st_mode & S_IFMT == S_IFREG ? Int(info.st_size) : 0
+    }
+
     /// Returns the last messages since the server's last start, or nil if the log is not a regular file.
     func tail() -> ServerLogText? {
         guard let lines = lastLines(bytes: 1 << 16) else { return nil }
@@ -34,7 +41,7 @@ package struct ServerLogFile: Sendable {
     /// Returns the last messages without those that can contain SQL text or rows, or nil if the log is not a regular
     /// file.
     package func excerptWithoutStatements() -> String? {
-        lastLines(bytes: 1 << 20).map { lines in
+        lastLines(bytes: 1 << 18).map { lines in
             ServerLogText(lines.joined(separator: "\n"), format: format).messages.filter(\.isAboutServer)
                 .map { "\($0.prefix)\($0.severity):  \($0.text)\n" }.joined()
         }

@@ -24,6 +24,20 @@ struct ServerLogText: Sendable, Hashable {
         /// Whether the error terminated only a client session or the WAL receiver, and not the server.
         var isSessionError: Bool { Self.sessionErrorPrefixes.contains { text.hasPrefix($0) } }
 
+        /// Whether the error concerns the server's files or resources. Such a message contains no data.
+        var isSystemError: Bool {
+            guard severity == "ERROR" || isFatal else { return false }
+            let isAboutDataFile =
+                text.hasPrefix("could not ") && ["\"base/", "\"global/", "\"pg_tblspc/"].contains { text.contains($0) }
+            return isAboutDataFile || Self.systemErrorPrefixes.contains { text.hasPrefix($0) }
+        }
+
+        private static let systemErrorPrefixes = [
+            "invalid page in block", "out of memory", "out of shared memory", "too many connections for",
+            "could not access status of transaction", "missing chunk number", "could not resize shared memory",
+            "database is not accepting commands", "could not load library",
+        ]
+
         var isClientError: Bool { Self.clientErrorPrefixes.contains { text.hasPrefix($0) } }
 
         private static let clientErrorPrefixes = [

@@ -67,6 +67,21 @@ import Testing
         #expect(codes(facts) == [.notStreaming])
     }
 
+    @Test func `a slow write probe does not make the members' DCS contact appear old`() {
+        var facts = Scene.healthy
+        for name in facts.responses.keys { facts.responses[name]?.receivedAt = Scene.noon }
+        facts.observedAt = Scene.noon + .seconds(30)
+        #expect(codes(facts).isEmpty)
+    }
+
+    @Test func `a DCS that rejects writes and a delayed candidate are problems`() {
+        var facts = Scene.healthy
+        facts.why("pg1", "dcs_write_error", "mvcc: database space exceeded")
+        facts.why("pg3", "apply_delay", "1h")
+        #expect(codes(facts) == [.dcsWriteFails, .delayedCandidate])
+        #expect(readiness(facts) == .notReady)
+    }
+
     @Test func `the advice to wait expires, and PostgreSQL's error replaces it`() {
         var facts = Scene.healthy
         facts.state("pg3", .starting)
