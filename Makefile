@@ -75,8 +75,8 @@ test: install-dependencies test-lab build-tests ## all tests: rules, rooms, real
 	@scripts/install-consul
 	@scripts/install-zookeeper
 	@scripts/install-postgres 17 $${FOLDER:-/var/tmp/postgres-versions}/17 > /dev/null || echo "the major upgrade test will fail"
-	scripts/side-by-side $(CLUSTERS) '--filter PatroniDCSTests' \
-	    '--skip IntegrationTests --skip PatroniPostgresTests.(?!IsolatedRecovery) --skip PatroniDCSTests --skip PatroniControlTests $(SKIPPED)' \
+	scripts/side-by-side $(CLUSTERS) '--filter PatroniDCSTests|TidyTests' \
+	    '--skip IntegrationTests --skip PatroniPostgresTests.(?!IsolatedRecovery) --skip PatroniDCSTests|TidyTests --skip PatroniControlTests $(SKIPPED)' \
 	    '--filter PatroniControlTests|PatroniPostgresTests --skip IsolatedRecoveryTests'
 
 test-lab: install-dependencies ## the tests of harness/lab, with real etcd and PostgreSQL

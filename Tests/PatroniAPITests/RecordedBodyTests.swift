@@ -40,6 +40,8 @@ import Testing
                     .readOnly("default_transaction_read_only"), at: tail.discardedAt, synchronousCommit: "on")
                 notes.lost = [LostChanges(tail, [], incompletenessReason: nil)]
             }
+            // The metrics do not wait long for the first assessment.
+            _ = try await api.send(.get, "/problems")
             var text = ""
             for path in Self.paths {
                 let answer = try await api.send(.get, path)

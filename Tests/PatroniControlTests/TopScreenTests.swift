@@ -53,7 +53,7 @@ enum TopExample {
         ]
         for (key, value) in more.pairs { page[key] = value }
         let writes = role == "primary" ? WriteReport(.written, at: noon, synchronousCommit: "on") : nil
-        return MemberResponse(status: .reachable(.object(page)), writeReport: writes)
+        return MemberResponse(status: .reachable(.object(page)), whyResponse: ["problems": []], writeReport: writes)
     }
 
     static func text(

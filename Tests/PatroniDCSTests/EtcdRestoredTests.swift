@@ -31,7 +31,7 @@ import Testing
         await write(40, old, bench)
         #expect(try await bench.sees(listener) { $0.configuration?.values == ["n": 39] })
         await old.close()
-        servers.end(0, SIGKILL)
+        try await servers.killAndWait(0)
         _ = try DetachedProcess.start("/bin/rm", ["-rf", "\(servers.servers[0].directory)/data"], environment: [:])
         while FileReading.exists(FilePath("\(servers.servers[0].directory)/data")) { await bench.pause(0.02) }
         try servers.start(0)

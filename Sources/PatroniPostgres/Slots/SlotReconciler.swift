@@ -40,14 +40,17 @@ struct SlotReconciliationResult: Sendable, Hashable {
 extension SlotReconciliationResult {
     /// A logical slot has no position until its creation is complete, or once it is invalidated, so that no replica
     /// copies it then.
-    fileprivate mutating func recordPositions(of slots: [ExistingSlot], _ desired: DesiredSlots) {
+    fileprivate mutating func recordPositions(of slots: [ExistingSlot], _ desired: DesiredSlots, isPrimary: Bool) {
         for slot in slots {
             let isPermanent = desired.logical[slot.name]?.kind == slot.kind
             if isPermanent, slot.isLost {
-                problemsBySlotName[slot.name] = """
-                    has been invalidated, so its consumer has missed changes. Drop the slot on the primary, wait until \
-                    the agent has created it again, and then resynchronize the consumer
+                problemsBySlotName[slot.name] =
+                    isPrimary
+                    ? """
+                    has been invalidated, so its consumer has missed changes. Drop the slot, wait until the agent has \
+                    created it again, and then resynchronize the consumer
                     """
+                    : "has been invalidated. The agent copies it again if the primary has a valid slot"
                 continue
             }
             slotLSNs[slot.name] = slot.kind == .physical ? slot.restartLSN : slot.confirmedLSN
@@ -167,7 +170,7 @@ enum SlotReconciler {
         }
         let hasChanged = !result.performedActions.isEmpty || !logicalActions.isEmpty
         let refreshed = hasChanged ? try? await fetchSlots(connection, by: deadline) : nil
-        result.recordPositions(of: refreshed?.slots ?? slots, desired)
+        result.recordPositions(of: refreshed?.slots ?? slots, desired, isPrimary: isPrimary)
         return result
     }
 
