@@ -51,6 +51,7 @@ enum TopExample {
         var page: JSONObject = [
             "state": "running", "role": .string(role), "dcs_last_seen": .int(noon.secondsSince1970),
         ]
+        if role == "replica" { page["replication_state"] = "streaming" }
         for (key, value) in more.pairs { page[key] = value }
         let writes = role == "primary" ? WriteReport(.written, at: noon, synchronousCommit: "on") : nil
         return MemberResponse(status: .reachable(.object(page)), whyResponse: ["problems": []], writeReport: writes)

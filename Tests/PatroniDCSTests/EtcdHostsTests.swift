@@ -29,6 +29,24 @@ import Testing
         await gateway.close()
     }
 
+    @Test func `an idle client returns to the server on its own node once that has recovered`() async throws {
+        let bench = try await StoreBench(.etcd3, ownServers: 3)
+        let etcd = try #require(bench.etcd)
+        let endpoints = zip(["localhost", "127.0.0.1"], etcd.servers).map { Endpoint(host: $0, port: $1.endpoint.port) }
+        var settings = Etcd3Settings(endpoints: endpoints)
+        settings.usesOnlyConfiguredEndpoints = true
+        let time = SystemClock()
+        let gateway = try EtcdGateway(
+            settings: settings, seed: 0, time: time, logger: Logger(label: "test"), localHost: "127.0.0.1")
+        try await etcd.killAndWait(1)
+        _ = try await gateway.call("kv/range", ["key": "eA=="], by: time.now + .seconds(60))
+        try etcd.start(1)
+        let local = "http://127.0.0.1:\(endpoints[1].port)"
+        for _ in 0..<600 where await gateway.hosts.currentURL != local { await bench.pause(0.1) }
+        #expect(await gateway.hosts.currentURL == local)
+        await gateway.close()
+    }
+
     @Test func theOneThatWorksIsAskedFirst() {
         var hosts = hosts("a", "b", "c")
         #expect(hosts.urlsStartingWithCurrent == ["http://a:1", "http://b:1", "http://c:1"])

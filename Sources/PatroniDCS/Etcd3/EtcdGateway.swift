@@ -98,7 +98,12 @@ actor EtcdGateway: EtcdClient {
         Task {
             let result = try? await sendOnce(
                 to: url, path: "kv/range", body: EtcdMembership.linearizableReadRequestBody, by: time.now + .seconds(1))
-            if case .success? = result { hosts.prefer(url) }
+            if case .success? = result { return hosts.prefer(url) }
+            // The next request can be `loop_wait` away, and might be the one that a failover waits for.
+            Task { [weak self, time] in
+                await time.sleep(until: time.now + EtcdHosts.localProbeInterval)
+                await self?.returnToLocalServerIfDue()
+            }
         }
     }
 

@@ -74,12 +74,14 @@ struct EtcdHosts: Sendable {
         memberListRefreshedAt = nil
     }
 
-    /// Returns the URL of the server on this node if another one is in use, at most once in two seconds.
+    static let localProbeInterval = Duration.seconds(1)
+
+    /// Returns the URL of the server on this node if another one is in use, at most once per ``localProbeInterval``.
     mutating func beginLocalProbeIfDue(at now: Moment) -> String? {
         guard let localHost, now >= nextLocalProbe ?? now else { return nil }
         let local = urls.filter { $0.contains("//\(localHost):") || $0.contains("//[\(localHost)]:") }
         if local.contains(currentURL) { return nil }
-        nextLocalProbe = now + .seconds(2)
+        nextLocalProbe = now + Self.localProbeInterval
         return local.first
     }
 
