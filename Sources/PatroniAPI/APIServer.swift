@@ -53,18 +53,15 @@ package final class APIServer: ReconfigurableRESTAPI {
         var events = ProblemEventMonitor()
         while !Task.isCancelled {
             await handler.time.sleep(until: handler.time.now + handler.publishedStatus.current.settings.ttl / 2)
-            let snapshot = handler.publishedStatus.current
-            guard snapshot.isLeader(at: handler.time.now), await isEnabled() else {
+            guard !Task.isCancelled, await isEnabled() else {
                 events = ProblemEventMonitor()
                 continue
             }
-            if snapshot.settings.isPaused || Task.isCancelled { continue }
-            let (problems, delay) = (
-                await handler.problemMonitor.problems(), ClusterEventMonitor.reportDelay(snapshot.settings)
-            )
-            for notification in events.check(problems, leader: snapshot.name, delay: delay, at: handler.time.now) {
-                notifier.send(notification)
-            }
+            let assessment = await handler.problemMonitor.assessWithoutWriting()
+            let (snapshot, now) = (handler.publishedStatus.current, handler.time.now)
+            // The result is void if it contradicts the leader lock, for example because the lock was lost meanwhile.
+            guard (assessment.leader?.name == snapshot.name) == snapshot.isLeader(at: now) else { continue }
+            for notification in events.check(assessment, as: snapshot.name, at: now) { notifier.send(notification) }
         }
     }
 

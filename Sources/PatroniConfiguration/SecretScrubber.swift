@@ -37,18 +37,28 @@ package struct SecretScrubber: Sendable {
             for secret in secrets where strstr(line, secret) != nil {
                 line = String(decoding: Array(line.utf8).replacing(secret.utf8, with: Self.mask.utf8), as: UTF8.self)
             }
-            return Redaction.redactText(line)
+            return Redaction.redactText(Self.maskingChangedValues(in: line))
         }.joined(separator: "\n")
     }
 
     package func scrub(_ json: JSON) -> JSON {
         Self.transform(json, at: []) { text, treatment in
             switch treatment {
-            case .keep: scrub(text)
+            case .keep:
+                scrub(text.hasPrefix("http://") || text.hasPrefix("https://") ? Redaction.redactURL(text) : text)
             case .url: scrub(Redaction.redactURL(text))
             case .command, .mask: text.isEmpty ? text : Self.mask
             }
         }
+    }
+
+    /// The agent logs each changed parameter with its values, which might no longer be in the configuration.
+    private static func maskingChangedValues(in line: String) -> String {
+        guard strstr(line, "Changed ") != nil, let start = line.firstRange(of: "Changed "),
+            let values = line[start.upperBound...].firstRange(of: " from '"),
+            treatment(at: [String(line[start.upperBound..<values.lowerBound])]) != .keep
+        else { return line }
+        return "\(line[..<values.lowerBound]) to \(mask)"
     }
 
     private static func transform(_ json: JSON, at path: [String], _ change: (String, Treatment) -> String) -> JSON {

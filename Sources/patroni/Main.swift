@@ -12,8 +12,8 @@ enum Main {
     static func main() {
         LossDecoderProgram(Array(CommandLine.arguments.dropFirst()))?.start()
         if ControlProgram.isPatronictl(executablePath: CommandLine.arguments.first) {
-            exitIfCommand(
-                isOneOf: NodeCommandLine.listedSubcommands.map(\.name) + ["preflight", "replay"], of: "patroni")
+            let names = NodeCommandLine.listedSubcommands.map(\.name) + ["preflight", "replay"]
+            exitIfCommand(isOneOf: names.filter { !ControlProgram.commandNames.contains($0) }, of: "patroni")
             ControlProgram.start()
         }
         HelperProgram(startedAs: CommandLine.arguments.first)?.start()

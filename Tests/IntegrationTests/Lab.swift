@@ -39,7 +39,11 @@ struct Lab: Sendable {
             ours: Implementation(name: "ours", agent: "\(folder)/bin/patroni", control: "\(folder)/bin/patronictl"))
         try await Shell.check("chmod 755 \(folder)")
         try await Janitor.watch(folder)
-        if !isOverridden { try await Shell.check("\(root)/scripts/stage-binaries \(folder)/bin \(user ?? "")") }
+        if !isOverridden {
+            try await Shell.check("\(root)/scripts/stage-binaries \(folder)/bin \(user ?? "")")
+            // As in the packages, both programs are one executable.
+            try await Shell.check("ln -f \(folder)/bin/patroni \(folder)/bin/patronictl")
+        }
         lab.ours.agent = variable("PATRONI_TEST_AGENT") ?? lab.ours.agent
         lab.ours.control = variable("PATRONI_TEST_CONTROL") ?? lab.ours.control
         if let user { try await Shell.check("chown \(user): \(folder)") }

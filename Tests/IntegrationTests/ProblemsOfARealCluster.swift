@@ -40,6 +40,7 @@ extension IntegrationTests {
                 try await leader.sql("CREATE TABLE t ()")
                 try await expect([.replicationStalled, .noFailoverCandidate, .processSuspended], on: leader)
                 #expect(try await leader.control("ready").status == 1)
+                #expect(try await leader.preflight().output.contains("replication-stalled"))
                 try await Shell.check("kill -CONT \(receiver)")
 
                 try await leader.sql("BEGIN; LOCK TABLE t; PREPARE TRANSACTION 'a'")
@@ -64,6 +65,93 @@ extension IntegrationTests {
 
                 try await expectWarningsAboutIneffectiveChanges(on: leader)
                 try await expectReportWithoutSecrets(from: leader, replica: replica)
+            }
+        }
+
+        @Test func `problems that a test write does not detect are reported`() async throws {
+            let ours = try await Lab.shared.value.ours
+            var options = ClusterOptions()
+            options.dynamicPostgres = [
+                "parameters: {archive_mode: 'on', archive_command: 'true', max_files_per_process: 900}"
+            ]
+            try await TestCluster.with(.embedded, members: [ours, ours], options: options) { cluster in
+                let leader = try await cluster.waitForLeader()
+                let replica = try #require(try await cluster.replicas().first)
+                let change = "-p max_files_per_process= -p shared_preload_libraries=auto_explain -p huge_pages=off"
+                try #require(try await leader.control("edit-config --force -q \(change)").succeeded)
+                try await expect([.pendingRestart], on: leader)
+                for line in ["shared_preload_libraries = 'auto_explain, missing'", "bonjour = maybe"] {
+                    try await Shell.check("echo \(Shell.quoted(line)) > \(leader.dataDirectory)/postgresql.auto.conf")
+                    try await expect([.pendingRestart, .invalidConfigurationFile], on: leader)
+                    try await Shell.check(": > \(leader.dataDirectory)/postgresql.auto.conf")
+                    try await expect([.pendingRestart], on: leader)
+                }
+
+                try await leader.sql("CREATE DATABASE shop")
+                try await leader.sql("ALTER DATABASE shop SET default_transaction_read_only = on")
+                try await expect([.pendingRestart, .clientsRejected], on: leader)
+                try await leader.sql("DROP DATABASE shop")
+                try await expect([.pendingRestart], on: leader)
+
+                try await leader.sql("ALTER SYSTEM SET archive_command = 'while [ ! -e ../go ]; do sleep 1; done'")
+                try await leader.sql("SELECT pg_reload_conf()")
+                for _ in 0..<4 { try await leader.sql("SELECT pg_create_restore_point('a'), pg_switch_wal()") }
+                try await expect([.pendingRestart, .archivingFails], on: leader)
+                try await Shell.check("touch \(leader.folder)/go")
+                let conninfo = TestMember.conninfo([leader.postgresPort], extra: "dbname=shop")
+                _ = try? await TestMember.sql("SELECT", conninfo: conninfo, lab: cluster.lab)
+                try await expect([.pendingRestart, .clientsRejected], on: leader)
+
+                try #require(try await leader.control("pause --wait").succeeded)
+                try await replica.sql("SELECT pg_promote()")
+                try await eventually("split-brain is reported") {
+                    try await leader.control("why").output.hasPrefix("Split-brain.")
+                }
+            }
+        }
+
+        @Test func `an invalidated slot is notified, and a promoted replica does not replace it`() async throws {
+            let ours = try await Lab.shared.value.ours
+            var options = ClusterOptions()
+            options.dynamicPostgres = ["parameters: {wal_level: logical, wal_keep_size: 16MB}"]
+            options.sections = ["notifications: {command: 'echo event:'}"]
+            try await TestCluster.with(.embedded, members: [ours, ours], options: options) { cluster in
+                let leader = try await cluster.waitForLeader()
+                let replica = try #require(try await cluster.replicas().first)
+                try await replica.stop()
+                try await invalidateNewSlot(on: leader)
+                try await expectEvents(
+                    ["member_cannot_follow \(replica.name)", "redundancy_lost", "problem \(leader.name)"], in: cluster)
+
+                try await Shell.check("rm -r \(replica.dataDirectory)")
+                try replica.start()
+                try await cluster.waitForStreaming(replica)
+                try await expectEvents(["member_follows_again \(replica.name)", "redundancy_restored"], in: cluster)
+                try #require(try await leader.control("switchover --force --candidate \(replica.name)").succeeded)
+                try await expectEvents(["leader_changed \(replica.name)"], in: cluster)
+                try await eventually("the new leader reports the slot") {
+                    try await replica.report()["slot_problems"]?["feed"] != nil
+                }
+                #expect(try await replica.sql("SELECT count(*) FROM pg_replication_slots WHERE plugin > ''") == "0")
+            }
+        }
+
+        private func invalidateNewSlot(on leader: TestMember) async throws {
+            let slot = "-s slots.feed.database=postgres -s slots.feed.plugin=pgoutput -p max_slot_wal_keep_size=1MB"
+            try #require(try await leader.control("edit-config --force -q \(slot)").succeeded)
+            try await eventually("the slot is invalidated") {
+                try await leader.sql("SELECT pg_create_restore_point('a'), pg_switch_wal(); CHECKPOINT")
+                return try await leader.sql("SELECT wal_status FROM pg_replication_slots WHERE slot_name = 'feed'")
+                    == "lost"
+            }
+            try #require(try await leader.control("edit-config --force -q -p max_slot_wal_keep_size=-1").succeeded)
+        }
+
+        private func expectEvents(_ expected: [String], in cluster: TestCluster) async throws {
+            try await eventually("the notifications include \(expected)", within: .seconds(120)) {
+                let sent = try await Shell.run("grep -h ^event: \(cluster.folder)/*/agent.log").output
+                if expected.allSatisfy({ sent.contains($0) }) { return true }
+                throw Missing(what: sent)
             }
         }
 

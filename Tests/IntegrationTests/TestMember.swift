@@ -126,6 +126,11 @@ final class TestMember: Sendable {
     func report() async throws -> JSONObject { try await rest("GET", "/patroni").json }
     func timeline() async throws -> Int { Int(try await report()["timeline"]?.int ?? 0) }
 
+    func preflight() async throws -> CommandResult {
+        try await Shell.run(
+            "\(lab.asUser.joined(separator: " ")) \(implementation.agent) preflight \(configurationFile)")
+    }
+
     // MARK: the control command
 
     /// `patronictl` with this member's configuration.

@@ -32,6 +32,14 @@ func eventually<Value: Sendable>(
     }
 }
 
+/// Waits until `condition` is true. Without this overload, `false` would count as a value and end the wait.
+func eventually(
+    _ what: String, within limit: Duration = .seconds(30), every pause: Duration = .milliseconds(150),
+    _ condition: @Sendable () async throws -> Bool
+) async throws {
+    try await eventually(what, within: limit, every: pause) { () -> Void? in try await condition() ? () : nil }
+}
+
 /// Checks again and again, for all of `duration`, that something stays true.
 func steadily(_ what: String, for duration: Duration, _ check: @Sendable () async throws -> Bool) async throws {
     let end = ContinuousClock.now + duration

@@ -48,9 +48,7 @@ extension IntegrationTests {
                 try await member.report()["watchdog_failed"] == true ? true : nil
             }
             #expect(try await !Shell.run("test -e \(member.dataDirectory)/PG_VERSION").succeeded)
-            let preflight = try await Shell.run(
-                "\(member.lab.asUser.joined(separator: " ")) \(member.implementation.agent) preflight "
-                    + member.configurationFile, seconds: 60)
+            let preflight = try await member.preflight()
             #expect(preflight.status == 1, "\(preflight)")
             #expect(preflight.output.contains("this member cannot become leader"), "\(preflight)")
             #expect(preflight.output.contains("the watchdog is unavailable: \(finding)"), "\(preflight)")

@@ -82,13 +82,16 @@ import Testing
         #expect(Preflight.versionFinding(dataVersion: 14, binaryVersion: 15).verdict == .failure)
     }
 
-    @Test func `a full or read-only volume is in the way`() {
+    @Test func `a full or read-only volume fails the check`() {
         func space(_ size: UInt64, _ available: UInt64, isReadOnly: Bool = false) -> PreflightFinding.Verdict {
-            Preflight.spaceFinding(FileSystemSpace(totalBytes: size, availableBytes: available, isReadOnly: isReadOnly))
-                .verdict
+            Preflight.spaceFinding(
+                FileSystemSpace(
+                    totalBytes: size, availableBytes: available, isReadOnly: isReadOnly, usedBytes: size - available)
+            )
+            .verdict
         }
         #expect(space(100 << 30, 50 << 30) == .ok)
-        #expect(space(100 << 30, 4 << 30) == .warning)
+        #expect(space(100 << 30, 9 << 30) == .warning)
         #expect(space(10 << 30, 1 << 20) == .failure)
         #expect(space(100 << 30, 50 << 30, isReadOnly: true) == .failure)
     }

@@ -73,15 +73,13 @@ final class Rig: Sendable {
     }
 
     private static func loader(
-        _ name: MemberName, _ directory: String, dcs: String = "", bootstrap: String = "", notifies: Bool = false,
+        _ name: MemberName, _ directory: String, dcs: String = "", bootstrap: String = "",
         tags: String = "{}"
     ) -> ConfigurationLoader {
-        let notifications = notifies ? #""notifications": {"command": "/bin/true"},"# : ""
         let text = """
             {"scope": "model", "name": "\(name)", "tags": \(tags),
              "restapi": {"listen": "127.0.0.1:1", "connect_address": "127.0.0.1:1"},
              "embedded": {"path": "\(directory)/store.db"},
-             \(notifications)
              "bootstrap": {"dcs": {"ttl": 20, "loop_wait": 2, "retry_timeout": 6\(dcs)}\(bootstrap)},
              "postgresql": {"listen": "127.0.0.1:1", "connect_address": "127.0.0.1:1",
                             "data_dir": "\(directory)/\(name)", "pgpass": "\(directory)/pgpass",
@@ -95,15 +93,14 @@ final class Rig: Sendable {
     /// `dcs`: more of the cluster's first settings, with a comma before them; `bootstrap`: more of how it begins.
     func member(
         _ name: MemberName, dcs: String = "", bootstrap: String = "", recorder: any FlightRecording = NoFlightRecord(),
-        leaseGuard: any LeaseGuard = NoLeaseGuard(), citus: CitusDependencies? = nil, notifier: (any Notifier)? = nil,
+        leaseGuard: any LeaseGuard = NoLeaseGuard(), citus: CitusDependencies? = nil,
         tags: String = "{}"
     ) async throws -> RigMember {
-        let node = try await node(name, dcs: dcs, bootstrap: bootstrap, notifies: notifier != nil, tags: tags)
+        let node = try await node(name, dcs: dcs, bootstrap: bootstrap, tags: tags)
         var ports = node.ports
         ports.flightRecorder = recorder
         ports.leaseGuard = leaseGuard
         ports.citus = citus
-        if let notifier { ports.notifier = notifier }
         let agent = Agent(ports: ports, configuration: node.configuration)
         world.add(agent, as: name)
         return RigMember(
@@ -111,11 +108,11 @@ final class Rig: Sendable {
     }
 
     /// Creates the ports and the configuration of a member, without an agent.
-    func node(_ name: MemberName, dcs: String = "", bootstrap: String = "", notifies: Bool = false, tags: String = "{}")
+    func node(_ name: MemberName, dcs: String = "", bootstrap: String = "", tags: String = "{}")
         async throws
         -> RigNode
     {
-        let loader = Self.loader(name, directory, dcs: dcs, bootstrap: bootstrap, notifies: notifies, tags: tags)
+        let loader = Self.loader(name, directory, dcs: dcs, bootstrap: bootstrap, tags: tags)
         mkdir(data(name), 0o700)
         let keeper = try LayeredConfiguration(loader: loader, loaded: try loader.load(), at: .current)
         let server = ModelServer(name, world)

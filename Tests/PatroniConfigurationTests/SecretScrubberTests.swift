@@ -19,6 +19,14 @@ import Testing
         }
     }
 
+    @Test func `former values and the query of any URL are removed`() {
+        let scrubber = SecretScrubber([])
+        let log = "Changed ssl_passphrase_command from '' to 'echo planted'\nChanged work_mem from '4MB' to '8MB'"
+        #expect(scrubber.scrub(log) == "Changed ssl_passphrase_command to ***\nChanged work_mem from '4MB' to '8MB'")
+        #expect(
+            !scrubber.scrub(["tags": ["runbook": "http://wiki/page?key=planted"]] as JSON).text().contains("planted"))
+    }
+
     @Test func `secrets in commands, URLs and rules are removed, and other values remain`() {
         let tree: JSONObject = [
             "etcd3": ["url": "https://user:planted-1@dcs:2379", "password": 12_345_678],

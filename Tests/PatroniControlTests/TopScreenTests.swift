@@ -86,7 +86,7 @@ enum TopExample {
                     No action needed. Failover candidates: pg2, pg3.
 
                  MEMBER  ROLE     STATE      LAG  TL  GUARDS
-                 pg1     primary  running         3   fencer
+                 pg1     leader   running         3   fencer
                    lease [#####################---------] 21 s of 30 s left
                  pg2     replica  streaming  0 B  3   fencer
                  pg3     replica  streaming  0 B  3   fencer
@@ -101,7 +101,7 @@ enum TopExample {
                     No action needed. Failover
                     candidates: pg2, pg3.
                  MEMBER  ROLE     STATE      LAG  TL
-                 pg1     primary  running         3
+                 pg1     leader   running         3
                    lease [####--] 21 s of 30 s left
                  pg2     replica  streaming  0 B  3
                  pg3     replica  streaming  0 B  3

@@ -9,6 +9,7 @@ import PatroniSupport
 struct DashboardPeerPoller {
     let backend: any APIBackend
     let time: any TimeSource
+    var requestsTestWrite = true
 
     /// Fetches the status of all members concurrently. `GET /writes` is requested only from the leader and from members
     /// that accept writes. If a member's `/why` page is not fetched, the one in `previous` is kept.
@@ -23,7 +24,7 @@ struct DashboardPeerPoller {
             if let page = await page, page.object != nil {
                 (response.status, response.receivedAt) = (.reachable(page), time.wallTime)
             }
-            if member.name == leader || response.acceptsWrites {
+            if requestsTestWrite, member.name == leader || response.acceptsWrites {
                 response.writeReport = WriteReport(json: await backend.fetchJSON("writes", from: member))
             }
             let story = await why

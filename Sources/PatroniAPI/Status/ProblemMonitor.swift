@@ -33,7 +33,7 @@ actor ProblemMonitor {
     func problems() async -> [ClusterProblem] {
         if let lastResult, time.now - lastResult.at < Self.lifetime { return lastResult.problems }
         if let runningAssessment { return await runningAssessment.value }
-        let task = Task { await Assessment(facts()).problems }
+        let task = Task { await Assessment(facts(requestsTestWrite: true)).problems }
         runningAssessment = task
         let problems = await task.value
         (lastResult, runningAssessment) = ((time.now, problems), nil)
@@ -48,14 +48,17 @@ actor ProblemMonitor {
         return lastResult.flatMap { time.now - $0.at < Self.fallbackLifetime ? $0.problems : nil }
     }
 
-    /// On the leader, this writes nothing, so that an idle cluster generates no WAL.
-    private func facts() async -> ClusterFacts {
+    /// Generates no WAL, so that it can run periodically. A replica therefore does not detect that writes fail.
+    func assessWithoutWriting() async -> Assessment { await Assessment(facts(requestsTestWrite: false)) }
+
+    /// The leader never makes a test write for its own assessment, so that an idle cluster generates no WAL.
+    private func facts(requestsTestWrite: Bool) async -> ClusterFacts {
         let snapshot = await liveStatus.status(since: time.now - .seconds(1), timeout: .seconds(2)).snapshot
         let receivedAt = time.wallTime
         let known = snapshot.cluster ?? snapshot.lastClusterWithLeader ?? Cluster()
         absentMembers.update(with: known, at: time.wallTime)
         let others = absentMembers.allMembers.filter { $0.name != snapshot.name }
-        async let peers = DashboardPeerPoller(backend: backend, time: time)
+        async let peers = DashboardPeerPoller(backend: backend, time: time, requestsTestWrite: requestsTestWrite)
             .poll(others, leader: known.leaderName, previous: [:], includesHistory: true)
         async let writes = writeProbeCache.recentReport(.readOnlyCheck)
         let why = await WhyPage(

@@ -2,6 +2,7 @@
 
 import PatroniClusterModel
 import PatroniConfiguration
+import PatroniDiagnostics
 import PatroniPlatform
 import PatroniPostgres
 import PatroniSupport
@@ -147,9 +148,10 @@ extension Preflight {
                 "free space", .failure, detail,
                 remedy: "Free up disk space. PostgreSQL shuts down if it cannot write WAL.")
         }
-        // Warn if less than 1 GiB or less than 5% of the volume is free. 1 GiB leaves room for sixteen WAL segments and
-        // a checkpoint.
-        if space.availableBytes < 1 << 30 || space.availableBytes < space.totalBytes / 20 {
+        // 1 GiB leaves room for the WAL of a checkpoint cycle with the default max_wal_size.
+        let usage = VolumeUsage(
+            used: Int64(clamping: space.usedBytes), available: Int64(clamping: space.availableBytes))
+        if space.availableBytes < 1 << 30 || usage.percentage >= VolumeReport.unconditionalPercentage {
             return PreflightFinding(
                 "free space", .warning, detail, remedy: "Free up disk space. WAL accumulates while a replica is down.")
         }

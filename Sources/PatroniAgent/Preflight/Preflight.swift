@@ -38,12 +38,28 @@ struct Preflight: Sendable {
         findings.append(await postgresPortFinding(server))
         findings += [await connectionFinding(isRunning: server != nil)].compactMap { $0 }
         findings += await debianRegistrationAndRemovalFindings()
-        findings.append(await restPortFinding())
+        let restPort = await restPortFinding()
+        findings.append(restPort)
         findings += await offPool { certificateFindings }
         findings.append(await offPool { fencerAndWatchdogFinding(search) })
         let (ofDCS, manifest) = await dcs
-        return PreflightReport(
-            findings: findings + ofDCS + (await etcdFindings()), missingPermissionsManifest: manifest)
+        findings += ofDCS + (await etcdFindings())
+        if restPort.verdict == .ok { findings += await clusterProblemFindings() }
+        return PreflightReport(findings: findings, missingPermissionsManifest: manifest)
+    }
+
+    /// Returns the cluster's problems if this member's agent is running. They do not keep it from starting, so they are
+    /// only warnings. etcd has a check of its own.
+    private func clusterProblemFindings() async -> [PreflightFinding] {
+        let api = localConfiguration.restAPI
+        let page = await LocalAgentProbe.fetch(
+            "problems", at: api.listen, isTLS: api.tls != nil, client: localConfiguration.apiClient.tls,
+            timeout: dcsTimeout)
+        return (page?["problems"]?.array ?? []).compactMap(ClusterProblem.init(json:))
+            .filter { $0.severity != .info && $0.code != .etcd }
+            .map {
+                PreflightFinding($0.code.rawValue, .warning, $0.message, remedy: $0.advice.isEmpty ? nil : $0.advice)
+            }
     }
 
     /// Returns the etcd status that the patroni-care service reports, if `patroni init` has set up etcd. etcd problems

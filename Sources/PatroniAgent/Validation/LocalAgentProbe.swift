@@ -24,8 +24,15 @@ enum LocalAgentProbe {
     static func fetchMemberIdentity(
         at listen: Endpoint, isTLS: Bool, client: ClientTLSSettings, timeout: Duration
     ) async -> JSONObject? {
+        await fetch("patroni", at: listen, isTLS: isTLS, client: client, timeout: timeout)?["patroni"]?.object
+    }
+
+    /// Returns the JSON response to `GET /path`, or nil if there is none.
+    static func fetch(_ path: String, at listen: Endpoint, isTLS: Bool, client: ClientTLSSettings, timeout: Duration)
+        async -> JSON?
+    {
         let host = ["", "*", "0.0.0.0", "::"].contains(listen.host) ? "127.0.0.1" : listen.host
-        let url = "\(isTLS ? "https" : "http")://\(Endpoint(host: host, port: listen.port))/patroni"
+        let url = "\(isTLS ? "https" : "http")://\(Endpoint(host: host, port: listen.port))/\(path)"
         // Skip verification of the server certificate, which might be issued for another address. The member is
         // identified by the cluster and member name in the response instead.
         var tls = client
@@ -33,6 +40,6 @@ enum LocalAgentProbe {
         guard let transport = try? HTTPTransport(tls: tls) else { return nil }
         let response = try? await transport.send(HTTPRequest(.get, url), by: SystemClock().now + timeout)
         await transport.shutdown()
-        return response?.json?["patroni"]?.object
+        return response?.json
     }
 }

@@ -44,6 +44,8 @@ package struct Member: Sendable, Hashable, Codable {
     /// The agent's ``MajorUpgrade/protocolVersion``; nil for Patroni and older builds.
     package var upgradeProtocolVersion: Int?
     package var rebuild: RebuildProgress?
+    /// The permanent logical slots that PostgreSQL has invalidated on this primary; nil if there are none.
+    package var invalidatedSlots: [String]?
 
     private enum CodingKeys: String, CodingKey {
         case name, connectionURL, apiURL, state, role, patroniVersion = "version", proxyURL,
@@ -52,7 +54,7 @@ package struct Member: Sendable, Hashable, Codable {
         case site, scheduledRestart, isPaused, fencingMechanisms = "guards", sealedFailoverStatus = "sealing", instance,
             conflictingInstance =
             "contender", upgradeProtocolVersion = "upgradeProtocol"
-        case rebuild
+        case rebuild, invalidatedSlots
     }
 
     package init(name: MemberName) { self.name = name }

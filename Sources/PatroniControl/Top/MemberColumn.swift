@@ -56,11 +56,11 @@ struct MemberColumn {
         case .site: return (row?.site?.text ?? "").withoutControlCharacters
         case .role:
             switch row?.role {
-            case .leader: return "primary"
+            case .leader: return "leader"
             case .standbyLeader: return "standby leader"
             case .syncStandby: return "sync standby"
             case .quorumStandby: return "quorum standby"
-            case .replica: return member.isLeader ? "primary" : "replica"
+            case .replica: return member.isLeader ? "leader" : "replica"
             case nil: return ""
             }
         case .state:

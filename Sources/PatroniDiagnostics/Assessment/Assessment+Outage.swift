@@ -1,4 +1,4 @@
-// Causes of a leaderless cluster that the members' election reports do not show: a synchronous standby that is down,
+// Causes of an outage that the members' election reports do not show: split-brain, a synchronous standby that is down,
 // and a full volume.
 
 import PatroniClusterModel
@@ -6,6 +6,17 @@ import PatroniSupport
 
 extension Assessment {
     static let noPromotableMemberAdvice = "No member can be promoted. Fix one of these problems:"
+
+    var splitBrainHeadline: Headline? {
+        let primaries = members.filter { facts.responses[$0.name]?.acceptsWrites == true }.map(\.name.text)
+        guard primaries.count > 1 else { return nil }
+        return Headline(
+            .bad, "Split-brain. \(primaries.joinedAsList("and")) accept writes.",
+            """
+            Stop the clients' writes to all but one. The agents demote each primary without the leader lock\
+            \(settings.isPaused ? " when maintenance mode ends" : ""), which discards its new commits, so save those first.
+            """, details: leader.map { ["\($0.name) holds the leader lock."] } ?? [])
+    }
 
     /// The standbys in `/sync` that have no member key or whose agent is not responding.
     var unavailableSynchronousStandbys: [MemberName] {

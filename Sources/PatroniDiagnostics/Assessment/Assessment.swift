@@ -224,10 +224,12 @@ package struct Assessment: Sendable {
 
     private func unreachableProblem(of name: MemberName, _ leader: ClusterOverview.Row?) -> ClusterProblem {
         if let leader, isStreaming(name, from: leader.name) {
+            let url = facts.cluster.member(name)?.apiURL.map(Redaction.redactURL)
             return ClusterProblem(
                 .memberUnreachable, on: name, shortLabel: "agent not responding",
                 message: "The agent on \(name) is not responding, but PostgreSQL is still streaming.",
-                advice: "Check the patroni service on \(name).", isSevere: true)
+                advice: "Check the patroni service on \(name)\(url.map { ", and that \($0) is its address" } ?? "").",
+                isSevere: true)
         }
         return ClusterProblem(
             .memberUnreachable, on: name, shortLabel: "not responding", message: "\(name) is not responding.",

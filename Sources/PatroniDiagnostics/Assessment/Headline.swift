@@ -103,6 +103,7 @@ extension Assessment {
             HeadlineRule(.clusterUnreachable) { assessment in
                 assessment.reachableMembers.isEmpty ? assessment.agentsUnreachableHeadline : nil
             },
+            HeadlineRule(.splitBrain) { $0.splitBrainHeadline },
             HeadlineRule(.dcsUnreachable) { assessment in assessment.isDCSDown ? assessment.dcsDownHeadline : nil },
             HeadlineRule(.operationBlocksWrites) { assessment in
                 guard let plan = assessment.facts.cluster.upgrade, plan.step == .activateNewDatabase,

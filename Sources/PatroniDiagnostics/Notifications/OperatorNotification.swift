@@ -30,10 +30,11 @@ package struct OperatorNotification: Sendable, Hashable {
     package var details: [String] = []
     package var code: ProblemCode?
 
-    package init(_ event: Event, _ member: MemberName, _ text: String) {
+    package init(_ event: Event, _ member: MemberName, _ text: String, code: ProblemCode? = nil) {
         self.event = event
         self.member = member
         self.text = text
+        self.code = code
     }
 
     package func json(scope: String, from sender: MemberName, at time: WallTime) -> JSONObject {

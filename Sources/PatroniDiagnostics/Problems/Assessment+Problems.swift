@@ -9,14 +9,18 @@ extension Assessment {
         guard let (code, headline) = outage else { return standingProblems }
         let advice = headline.advice + (headline.adviceNeedsLeaseCountdown ? "." : "")
         let evidence = ([headline.message] + headline.details.map(\.withFullStop)).joined(separator: " ")
-        return [ClusterProblem(code, message: evidence, advice: advice)] + standingProblems
+        let candidates = code.isWriteFailureOfRunningPrimary ? candidateProblems : []
+        return [ClusterProblem(code, message: evidence, advice: advice)] + candidates + standingProblems
     }
 
     /// The problems other than ``outage``.
     var standingProblems: [ClusterProblem] {
         if reachableMembers.isEmpty { return [] }
-        return clusterWideProblems + replicaProblems + candidateProblems + reachableMembers.flatMap(reportedProblems)
+        let candidates = outage == nil ? candidateProblems : []
+        let all =
+            clusterWideProblems + replicaProblems + candidates + reachableMembers.flatMap(reportedProblems)
             + componentProblems + pendingRestartProblems
+        return all.filter { $0.severity != .info } + all.filter { $0.severity == .info }
     }
 
     /// Those of replicas that are out of service come first.
@@ -60,7 +64,7 @@ extension Assessment {
     }
 
     private var candidateProblems: [ClusterProblem] {
-        guard let leader, outage == nil, failoverCandidates.isEmpty, members.count > 1,
+        guard let leader, failoverCandidates.isEmpty, members.count > 1,
             facts.cluster.unreadablePlanKey == nil
         else { return [] }
         let advice =
@@ -106,10 +110,12 @@ extension Assessment {
                 ))
         }
         if let error = response?.whyResponse?["dcs_write_error"]?.string, !hasLostDCS(member), facts.dcsError == nil {
+            let remedy =
+                error.contains("space exceeded") ? "Compact and defragment etcd, and disarm its alarm" : "Fix the DCS"
             problems.append(
                 ClusterProblem(
                     .dcsWriteFails, on: name, message: "\(name) could not write to the DCS: \(error)".withFullStop,
-                    advice: "Fix the DCS, because a failover requires writes."))
+                    advice: "\(remedy), because a failover requires writes."))
         }
         guard member.problem == nil, outage == nil, !problems.contains(where: { $0.code == .checkFailed }) else {
             return problems
@@ -136,6 +142,7 @@ extension Assessment {
 
     private var pendingRestartProblems: [ClusterProblem] {
         var (names, limits) = ([String](), [String: String]())
+        var parameters: Set<String> = []
         for member in members where member.overviewRow?.pendingRestart == true {
             // In other clusters, a rolling restart lowers the limit on the primary first.
             let required = settings.isStandbyCluster ? health(of: member.name)?.limitsOfUpstream ?? [:] : [:]
@@ -143,11 +150,13 @@ extension Assessment {
             let changed = member.overviewRow?.pendingRestartReason?.pairs ?? []
             if required.isEmpty || changed.contains(where: { required[$0.key] == nil }) {
                 names.append(member.name.text)
+                parameters.formUnion(changed.map(\.key).filter { required[$0] == nil })
             }
         }
         let hint = actionHint(hotkey: "r", command: "restart \(facts.scope) --rolling --pending")
+        let reason = parameters.isEmpty ? "" : " for \(parameters.sorted().joinedAsList("and"))"
         let restart = ClusterProblem(
-            .pendingRestart, message: "Pending restart on \(names.joinedAsList("and")).",
+            .pendingRestart, message: "Pending restart on \(names.joinedAsList("and"))\(reason).",
             advice: "Restart when convenient to apply the changed settings\(hint).")
         return (names.isEmpty ? [] : [restart])
             + limits.sorted { $0.key < $1.key }.map { name, value in

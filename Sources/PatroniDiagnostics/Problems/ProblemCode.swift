@@ -2,6 +2,7 @@
 
 /// A raw value is part of the public interface, and must never change its meaning.
 package enum ProblemCode: String, Sendable, CaseIterable {
+    case splitBrain = "split-brain"
     case noLeader = "no-leader"
     case leaderUnreachable = "leader-unreachable"
     case leaderDown = "leader-down"
@@ -52,6 +53,7 @@ package enum ProblemCode: String, Sendable, CaseIterable {
     case virtualIP = "virtual-ip"
     case other
 
+    case clientsRejected = "clients-rejected"
     case pendingRestart = "pending-restart"
     case limitBelowUpstream = "limit-below-upstream"
 }
@@ -63,7 +65,7 @@ extension ProblemCode {
         /// A check could not run, so the state is not known.
         case unknown
         case warning
-        /// No risk to availability or data.
+        /// No risk to the cluster or its data, or possibly intended.
         case info
     }
 
@@ -83,6 +85,7 @@ extension ProblemCode {
 
     package var entry: Entry {
         switch self {
+        case .splitBrain: Entry(.critical, "Several members accept writes.", "operations.md#maintenance-mode")
         case .noLeader: Entry(.critical, "No member holds the leader lock.", "runbooks/no-leader.md")
         case .leaderUnreachable: Entry(.critical, "The leader's agent does not respond.", "why.md#availability")
         case .leaderDown: Entry(.critical, "PostgreSQL is not running on the leader.", Self.startup)
@@ -130,8 +133,13 @@ extension ProblemCode {
         case .etcd: Entry(.warning, "The cluster's etcd or its maintenance has a problem.", "etcd.md")
         case .virtualIP: Entry(.warning, "The virtual IP might not follow the leader.", "virtual-ip.md#troubleshooting")
         case .other: Entry(.warning, "An agent reports something else, which is quoted.", "why.md#symptoms")
+        case .clientsRejected: Entry(.info, "Some clients cannot log in or write.", "problems.md#checks")
         case .pendingRestart: Entry(.info, "A changed setting requires a restart.", "changing-settings.md")
         case .limitBelowUpstream: Entry(.info, "A limit is below the remote primary's.", "changing-settings.md")
         }
     }
+}
+
+extension ProblemCode {
+    var isWriteFailureOfRunningPrimary: Bool { [.connectionsRefused, .readOnly, .commitsBlocked].contains(self) }
 }

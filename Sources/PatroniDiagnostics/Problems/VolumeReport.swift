@@ -15,7 +15,7 @@ package struct VolumeReport: Sendable, Hashable {
     /// From this percentage, a volume that grows or holds much retained WAL is reported.
     package static let warningPercentage = 75
     /// From this percentage, every volume is reported.
-    private static let unconditionalPercentage = 90
+    package static let unconditionalPercentage = 90
 
     static let generalAdvice = "Find out with \"du\" what uses the space, or enlarge the volume."
 

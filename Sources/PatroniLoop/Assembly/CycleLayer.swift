@@ -49,9 +49,8 @@ struct CycleLayer {
             config: state.config, postgres: state.postgres, jobs: state.jobs, lease: state.lease,
             failsafe: state.failsafe, slots: ports.server.slots, time: ports.time)
         notifications = NotificationService(
-            config: state.config, cluster: state.cluster, postgres: state.postgres, jobs: state.jobs,
-            lease: state.lease, flightRecord: state.flightRecord, monitor: ports.server.monitor,
-            notifier: ports.notifier, time: ports.time, log: ports.logger)
+            config: state.config, cluster: state.cluster, lease: state.lease, flightRecord: state.flightRecord,
+            notifier: ports.notifier, log: ports.logger)
         cycleFinisher = CycleFinisher(
             config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
             jobs: state.jobs, leaseKeeper: leadership.leaseKeeper, heartbeats: leadership.heartbeats,

@@ -13,6 +13,8 @@ package struct ServerObservation: Sendable {
     package var logicalSlotsToCopy: [String]
     /// The reason why each desired slot is missing or unusable, keyed by slot name.
     package var slotProblems: [String: String] = [:]
+    /// The permanent logical slots that PostgreSQL has invalidated on this primary.
+    package var invalidatedSlots: [String] = []
     /// The `old_value` and `new_value` of each parameter whose change requires a restart (CFG-277).
     package var parametersPendingRestart: JSONObject
     /// The point at which the running server's timeline began. It is nil on timeline 1 and if the history file is unreadable.

@@ -29,6 +29,7 @@ final class HealthInspector {
     private var nextSample: Moment? = Moment(nanoseconds: 0)
     private var lastReserveError: FileError?
     private var logErrors = LogErrorMonitor()
+    private var isLogMarkOutdated = false
 
     init(_ base: BaseComponents, restarts: PendingRestartTracker) {
         (self.base, self.restarts, volumes) = (base, restarts, VolumeMonitor(time: base.time))
@@ -39,14 +40,17 @@ final class HealthInspector {
 
     /// Samples the volumes and maintains the WAL reserve in the background.
     func record(_ status: ServerStatus) {
+        // A replica's errors, such as rejected writes, no longer apply after its promotion.
+        if status.isPrimary != self.status.isPrimary { isLogMarkOutdated = true }
         self.status = status
         let isRunning = status.running != nil
         guard let due = nextSample, time.now >= due || status == .stopped else { return }
         nextSample = nil
         Task {
             await maintainReserve(isServerRunning: isRunning)
+            let keepsMarks = !exchange(&isLogMarkOutdated, with: false) && isRunning
             logErrors = await offPool { [logErrors, directory = base.instance.settings.dataDirectory, now = time.now] in
-                var monitor = isRunning ? logErrors : LogErrorMonitor()
+                var monitor = keepsMarks ? logErrors : LogErrorMonitor()
                 if isRunning { monitor.mark(.current(in: directory), at: now) }
                 return monitor
             }
@@ -148,14 +152,22 @@ final class HealthInspector {
     }
 
     private func recentErrors(in directory: FilePath) async -> [ClusterProblem] {
-        guard let error = await offPool({ [logErrors] in logErrors.recentError(in: .current(in: directory)) }) else {
-            return []
+        let messages = await offPool { [logErrors] in logErrors.recentMessages(in: .current(in: directory)) }
+        func problem(_ code: ProblemCode, _ text: String, _ advice: String) -> ClusterProblem {
+            let quoted = Redaction.redactText(text).escapedForDisplay
+            return ClusterProblem(
+                code, on: name, message: "PostgreSQL on \(name) has recently logged: \(quoted)".withFullStop,
+                advice: advice)
+        }
+        let rejections = messages.compactMap {
+            $0.isReadOnlyError && status.isPrimary && !isLogMarkOutdated ? $0.text : $0.clientRejection
         }
         return [
-            ClusterProblem(
-                .serverError, on: name, message: "PostgreSQL on \(name) has recently logged: \(error)".withFullStop,
-                advice: "See its log for the details.")
-        ]
+            messages.last(where: \.isSystemError).map {
+                problem(.serverError, $0.text, "See its log for the details.")
+            },
+            rejections.last.map { problem(.clientsRejected, $0, "Check whether that client is an application.") },
+        ].compactMap(\.self)
     }
 
     private func unwritableDirectories(of files: ServerFiles) async -> [ClusterProblem] {

@@ -25,13 +25,12 @@ struct LogErrorMonitor: Sendable {
     }
 
     /// This call blocks.
-    func recentError(in file: ServerLogFile) -> String? {
+    func recentMessages(in file: ServerLogFile) -> [ServerLogText.Message] {
         guard let first = marks.first, first.path == file.path, case let size = file.size, size > first.size else {
-            return nil
+            return []
         }
         let start = max(first.size, size - Self.maximumBytes)
         let bytes = (try? FileReading.readRange(of: file.path, from: start, count: size - start)) ?? []
         return ServerLogText(String(decoding: bytes, as: UTF8.self), format: file.format).messages
-            .last(where: \.isSystemError).map { Redaction.redactText($0.text) }
     }
 }

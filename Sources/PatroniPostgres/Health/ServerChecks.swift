@@ -19,22 +19,23 @@ struct ServerChecks: Sendable {
     private static let minimumReplayBacklog = ByteCount(1 << 20)
 
     func addFindings(to health: inout MemberHealth) async throws(SQLError) {
+        // Reading `pg_file_settings` updates this session's `pending_restart`, which the next query uses.
+        _ = try await connection.query("SELECT count(*) FROM pg_file_settings", by: deadline)
         let row = try await connection.queryWithConfiguredSettings(Self.settingsQuery, by: deadline).first
         health.synchronousCommit = row?["level"]
-        if let error = row?["file_error"] ?? row?["hba_error"] {
+        if let error = row?["file_error"] ?? row?["hba_error"] ?? row?["library_error"] {
             health.problems.append(
                 ClusterProblem(
                     .invalidConfigurationFile, on: name,
                     message: "PostgreSQL on \(name) has an invalid configuration: \(error).",
                     advice: "Correct it. Until then, a reload might have no effect, and a restart might fail."))
         }
-        if let row, let pending = row.int("pending"), row.bool("is_failing") || row.bool("is_overdue"), pending > 0 {
-            let state = row.bool("is_failing") ? "is failing" : "is more than 5 min behind"
+        health.problems += [row.flatMap(archivingProblem)].compactMap(\.self)
+        if let restriction = try await connection.query(Self.restrictionQuery, by: deadline).first?[0] {
             health.problems.append(
                 ClusterProblem(
-                    .archivingFails, on: name,
-                    message: "WAL archiving on \(name) \(state), so WAL accumulates (files waiting: \(pending)).",
-                    advice: "Check archive_command and the PostgreSQL log. Do not delete files in pg_wal."))
+                    .clientsRejected, on: name, message: restriction,
+                    advice: "If that is not intended, change it with ALTER DATABASE."))
         }
         if let blocker = try await connection.query(Self.blockerQuery, by: deadline).first {
             let pid = blocker.int("pid") ?? 0
@@ -49,6 +50,34 @@ struct ServerChecks: Sendable {
         health.problems += try await stallProblems()
     }
 
+    private func archivingProblem(in row: SQLRow) -> ClusterProblem? {
+        guard let pending = row.int("pending"), pending > 0 else { return nil }
+        let idle = Duration.seconds(row.int("idle_seconds") ?? 0)
+        let state: String
+        if row.bool("is_failing") {
+            state = "is failing"
+        } else if idle >= .seconds(pending > 2 ? 10 : 60) {
+            state = "has made no progress for \(idle.roundedDescription)"
+        } else if row.bool("is_overdue") {
+            state = "is more than 5 min behind"
+        } else {
+            return nil
+        }
+        return ClusterProblem(
+            .archivingFails, on: name,
+            message: "WAL archiving on \(name) \(state), so WAL accumulates (files waiting: \(pending)).",
+            advice: "Check archive_command and the PostgreSQL log. Do not delete files in pg_wal.")
+    }
+
+    /// The test write uses only one database, so it does not detect these settings.
+    private static let restrictionQuery = """
+        SELECT format('Database "%s" %s.', datname, CASE WHEN NOT datallowconn THEN 'has ALLOW_CONNECTIONS false'
+         WHEN datconnlimit = 0 THEN 'has CONNECTION LIMIT 0' ELSE 'has default_transaction_read_only = on' END)
+        FROM pg_database AS d WHERE NOT datistemplate AND NOT pg_is_in_recovery() AND (NOT datallowconn OR datconnlimit = 0
+         OR EXISTS (SELECT FROM pg_db_role_setting, unnest(setconfig) AS entry WHERE setdatabase = d.oid AND setrole = 0
+          AND entry ~* '^default_transaction_read_only=(on|[ty1])')) ORDER BY datname LIMIT 1
+        """
+
     /// Selects a holder of a lock that is not working. `pg_blocking_pids` is expensive, and returns 0 for a prepared
     /// transaction.
     private static let blockerQuery = """
@@ -58,16 +87,25 @@ struct ServerChecks: Sendable {
         WHERE blocker.pid = 0 OR holder.state LIKE 'idle in%' AND holder.state_change < now() - interval '5 s' LIMIT 1
         """
 
-    /// `pg_file_settings` has the same error for an invalid value as for a change that requires a restart.
+    /// `pg_file_settings` has the same error for an invalid value as for a change that requires a restart. The error
+    /// about the removal of such a parameter has the name only in its text.
     private static let settingsQuery = """
         SELECT current_setting('synchronous_commit') AS level,
          (SELECT concat(f.error, ' (', f.name || ' in ', f.sourcefile, ', line ' || f.sourceline, ')')
-          FROM pg_file_settings AS f LEFT JOIN pg_settings AS s ON lower(s.name) = lower(f.name)
-          WHERE f.error IS NOT NULL AND s.context IS DISTINCT FROM 'postmaster' LIMIT 1) AS file_error,
+          FROM pg_file_settings AS f WHERE f.error IS NOT NULL AND NOT EXISTS (SELECT FROM pg_settings AS s WHERE s.pending_restart
+           AND (lower(s.name) = lower(f.name) OR f.sourcefile IS NULL AND strpos(f.error, s.name) > 0)) LIMIT 1) AS file_error,
+         (SELECT format('the library "%s" in shared_preload_libraries is not installed', library)
+          FROM (SELECT setting FROM pg_file_settings WHERE lower(name) = 'shared_preload_libraries' ORDER BY seqno DESC LIMIT 1) AS f,
+           regexp_split_to_table(f.setting, '[\\s,"]+') AS library, pg_config AS c
+          WHERE library ~ '^\\w+$' AND c.name = 'PKGLIBDIR' AND current_setting('dynamic_library_path') = '$libdir'
+           AND f.setting NOT LIKE '%/%' AND (pg_stat_file(c.setting || '/' || library || '.so', true)).size IS NULL
+          LIMIT 1) AS library_error,
          (SELECT concat('line ', line_number, ' of pg_hba.conf is invalid') FROM pg_hba_file_rules
           WHERE error NOT LIKE '%cannot match%' LIMIT 1) AS hba_error,
          (SELECT last_failed_time > coalesce(last_archived_time, '-infinity') FROM pg_stat_archiver) AS is_failing,
-         count(*) AS pending, min(modification) < now() - interval '5 min' AS is_overdue
+         count(*) AS pending, min(modification) < now() - interval '5 min' AS is_overdue,
+         extract(epoch FROM now() - greatest(min(modification), pg_postmaster_start_time(),
+          (SELECT last_archived_time FROM pg_stat_archiver)))::bigint AS idle_seconds
         FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready' AND (current_setting('archive_mode') = 'always'
          OR current_setting('archive_mode') = 'on' AND NOT pg_is_in_recovery())
         """

@@ -112,6 +112,7 @@ final class ServerMonitor {
             timelineOrigin: await timelineStart(of: status.running, by: deadline),
             connectAddress: connections.runningAddress?.connectAddress,
             stagedUpgradedClusterID: upgrade.stagedClusterIdentifier)
+        observation.invalidatedSlots = slots.invalidatedSlots
         observation.hasPreUpgradeDataCopy = upgrade.hasOldClusterCopyToDelete
         observation.hasPromotionRequest = await promotion.updatePendingRequest(for: status, by: deadline)
         observation.isSuspended = tracker.postmaster?.isSuspended == true

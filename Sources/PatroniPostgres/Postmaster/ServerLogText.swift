@@ -16,6 +16,7 @@ struct ServerLogText: Sendable, Hashable {
         /// False for a message that can contain SQL text, rows or the value of a setting.
         var isAboutServer: Bool {
             let quoting = ["statement:", "execute ", "duration:", "parameter \"", "fastpath ", "archive command"]
+            if text.hasPrefix("password authentication failed"), clientRejection != text { return false }
             return (severity == "LOG" || isFatal) && !quoting.contains { text.hasPrefix($0) }
         }
 
@@ -31,6 +32,26 @@ struct ServerLogText: Sendable, Hashable {
                 text.hasPrefix("could not ") && ["\"base/", "\"global/", "\"pg_tblspc/"].contains { text.contains($0) }
             return isAboutDataFile || Self.systemErrorPrefixes.contains { text.hasPrefix($0) }
         }
+
+        /// The reason why a client could not log in or lacked a privilege, or nil for any other message. Health checks
+        /// often connect as a role that does not exist, and such a name can be a mistyped password.
+        var clientRejection: String? {
+            let isDenied = severity == "ERROR" && text.hasPrefix("permission denied for")
+            guard isDenied || isFatal && Self.rejectionPrefixes.contains(where: { text.hasPrefix($0) }) else {
+                return nil
+            }
+            if text.hasPrefix("role \""), text.hasSuffix("does not exist") { return nil }
+            let isRoleMissing = details.contains { $0.hasPrefix("Role \"") && $0.contains("does not exist") }
+            return isRoleMissing ? "password authentication failed for a role that does not exist" : text
+        }
+
+        private static let rejectionPrefixes = [
+            "no pg_hba.conf entry for host", "pg_hba.conf rejects connection", "password authentication failed",
+            "LDAP authentication failed", "certificate authentication failed", "role \"", "database \"",
+            "permission denied for", "sorry, too many clients", "remaining connection slots",
+        ]
+
+        var isReadOnlyError: Bool { severity == "ERROR" && text.hasSuffix("in a read-only transaction") }
 
         private static let systemErrorPrefixes = [
             "invalid page in block", "out of memory", "out of shared memory", "too many connections for",
@@ -132,7 +153,9 @@ struct ServerLogText: Sendable, Hashable {
         let reasons = messages[..<last].reversed().prefix { message in
             switch message.severity {
             case "WARNING": true
-            case "LOG": isSummary || !message.details.isEmpty
+            // Every start after a crash logs that the system was interrupted.
+            case "LOG":
+                isSummary || !message.details.isEmpty && !message.text.hasPrefix("database system was interrupted")
             default: false
             }
         }

@@ -28,6 +28,8 @@ final class SlotManager {
     private(set) var logicalSlotsToCopy: [String] = []
     /// The reason why each desired slot is missing or unusable, keyed by slot name.
     private(set) var problemsBySlotName: [String: String] = [:]
+    /// See ``ServerObservation/invalidatedSlots``.
+    private(set) var invalidatedSlots: [String] = []
     /// See ``ServerDiagnosticConditions/failoverSlots``.
     private(set) var failoverSlots: [String] = []
     /// The permanent logical slots of this member. A slot is copied only if it matches its definition here (HA-274).
@@ -71,9 +73,13 @@ final class SlotManager {
                     mayCleanHorizons: desired.mayDropSlotsHoldingBackVacuum, connection, by: deadline,
                     worker: worker,
                     spare: { await self.reviewUnmanagedSlots($0, plan, desired) },
-                    suspended: { await self.suspendedSlots(existing: $0, in: desired.cluster) })
+                    suspended: { await self.suspendedSlots(existing: $0, desired) })
             }
             slotLSNs = round.slotLSNs
+            // Publish an invalidation immediately, so that the replicas know of it before a failover.
+            if exchange(&invalidatedSlots, with: round.invalidatedSlots.sorted()) != invalidatedSlots {
+                changes.yield()
+            }
             report(round)
             let missing = (round.slotsToCopy + (await slotsRepairableByCopying(round, desired, by: deadline))).sorted()
             // Start a new HA cycle immediately if a slot was created, because other members are waiting for it. Do the
@@ -95,12 +101,17 @@ final class SlotManager {
     }
 
     /// If the list cannot be read or updated, every permanent logical slot is suspended for this pass.
-    private func suspendedSlots(existing: Set<String>, in cluster: Cluster) async -> Set<String> {
+    private func suspendedSlots(existing: Set<String>, _ desired: SlotRequirements) async -> Set<String> {
         // Without a configuration, no slot is created.
-        guard cluster.configuration != nil else { return [] }
-        let configured = PermanentSlots.logicalNames(in: cluster)
+        guard desired.cluster.configuration != nil else { return [] }
+        let configured = PermanentSlots.logicalNames(in: desired.cluster)
+        let leader = desired.cluster.leaderMember
+        let invalidated = Set(leader?.name == desired.me ? [] : leader?.invalidatedSlots ?? [])
         let list = SuspendedSlots(dataDirectory: instance.settings.dataDirectory)
-        return await offPool { (try? list.update(configured: configured, existing: existing)) ?? configured }
+        return await offPool {
+            (try? list.update(configured: configured, existing: existing, invalidatedOnLeader: invalidated))
+                ?? configured
+        }
     }
 
     /// A promotion drops a synchronized slot that is still temporary. The JSON columns exist since PostgreSQL 17.

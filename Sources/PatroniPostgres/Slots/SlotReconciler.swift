@@ -25,6 +25,8 @@ struct SlotReconciliationResult: Sendable, Hashable {
     /// The names of the failover slots left over from this replica's time as the primary. See
     /// ``SlotReconciler/dropStaleFailoverSlots(_:resyncedFrom:_:_:by:time:)``.
     var staleFailoverSlots: [String] = []
+    /// The permanent logical slots that PostgreSQL has invalidated on this primary.
+    var invalidatedSlots: [String] = []
 
     /// Whether the pass created a slot.
     var hasCreatedSlot: Bool {
@@ -44,6 +46,7 @@ extension SlotReconciliationResult {
         for slot in slots {
             let isPermanent = desired.logical[slot.name]?.kind == slot.kind
             if isPermanent, slot.isLost {
+                if isPrimary { invalidatedSlots.append(slot.name) }
                 problemsBySlotName[slot.name] =
                     isPrimary
                     ? """

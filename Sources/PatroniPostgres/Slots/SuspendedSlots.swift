@@ -1,16 +1,17 @@
-// The permanent logical slots that the agent does not create again after a restore. All members block.
+// The permanent logical slots that the agent does not create again. All members block.
 
 import PatroniPlatform
 import SystemPackage
 
 /// A consumer resumes at the LSN that it has last applied. After a restore, new commits have lower LSNs, so a consumer
-/// would silently skip them. Without its slot, the consumer gets an error instead.
+/// would silently skip them. Without its slot, the consumer gets an error instead. The same applies if a replica is
+/// promoted that has no copy of a slot, because the slot was invalidated on the primary.
 ///
 /// The names are stored in the data directory, one per line, so that a clone inherits them.
 package struct SuspendedSlots: Sendable {
     static let problem = """
-        was not created again after the restore, because its consumer would skip commits. Resynchronize the consumer, \
-        and create the slot manually
+        was not created again after a restore or its invalidation, because its consumer would skip commits. \
+        Resynchronize the consumer, and create the slot manually
         """
     /// Stands for the slots that are configured when the file is next read.
     private static let everySlot = "*"
@@ -23,13 +24,15 @@ package struct SuspendedSlots: Sendable {
 
     /// Returns the suspended slots. A slot is no longer suspended once it has existed, or was removed from the
     /// configuration.
-    func update(configured: Set<String>, existing: Set<String>) throws(FileError) -> Set<String> {
-        guard FileReading.exists(file) else { return [] }
-        let stored = Set(try FileReading.text(file).split(separator: "\n").map(String.init))
-        let names = (stored.contains(Self.everySlot) ? configured : stored.intersection(configured)).subtracting(
-            existing)
+    func update(configured: Set<String>, existing: Set<String>, invalidatedOnLeader: Set<String> = []) throws(FileError)
+        -> Set<String>
+    {
+        let text = FileReading.exists(file) ? try FileReading.text(file) : nil
+        let stored = Set((text ?? "").split(separator: "\n").map(String.init))
+        let listed = stored.contains(Self.everySlot) ? configured : stored.union(invalidatedOnLeader)
+        let names = listed.intersection(configured).subtracting(existing)
         if names.isEmpty {
-            try DurableFile.remove(file)
+            if text != nil { try DurableFile.remove(file) }
         } else if names != stored {
             try write(names.sorted())
         }

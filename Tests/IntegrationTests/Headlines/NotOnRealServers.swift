@@ -27,6 +27,7 @@ extension RealSituation {
                 "PostgreSQL fails to start with an error":
                     "the leader gives its key up then, and another member leads",
                 "The agent is retrying a failed start": "as above",
+                "A replica was promoted manually in maintenance mode": "ProblemsOfARealCluster covers it",
                 "PostgreSQL is stopped in maintenance mode": "the leader gives its key up then: No member leads",
                 "The dashboard has just been opened": "over before the page's first event",
                 "The primary is shutting down (an earlier, unrelated failure is not shown)":

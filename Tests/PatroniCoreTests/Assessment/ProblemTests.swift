@@ -117,16 +117,4 @@ import Testing
         #expect([Scene.healthy, stopped, missing].map(readiness) == [.ready, .notReady, .notReady])
         #expect(readiness(silent) != .ready)
     }
-
-    @Test func `a lasting problem is notified once, and again when it ends`() {
-        var monitor = ProblemEventMonitor()
-        let problems = [ProblemCode.diskFilling, .pendingRestart, .notStreaming].map {
-            ClusterProblem($0, on: "pg2", message: "Evidence.", advice: "Remedy.")
-        }
-        let events = [(0, problems), (59, problems), (60, problems), (120, problems), (180, []), (240, [])].map {
-            monitor.check($1, leader: "pg1", delay: .seconds(60), at: Moment(nanoseconds: 0) + .seconds($0)).map(
-                \.event)
-        }
-        #expect(events == [[], [], [.problem], [], [.problemResolved], []])
-    }
 }

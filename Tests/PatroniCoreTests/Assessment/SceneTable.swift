@@ -123,6 +123,11 @@ extension Scene {
             now.loseStore(25, sinceFor: "pg1")
             now.set("pg1", "role", "replica")
         },
+        Scene("A replica was promoted manually in maintenance mode") { now in
+            now.settings.isPaused = true
+            now.state("pg2", .running)
+            now.responses["pg2"] = answer("primary")
+        },
         Scene("PostgreSQL is stopped in maintenance mode") { now in
             now.state("pg1", .stopped)
             now.settings.isPaused = true
