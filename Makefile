@@ -1,14 +1,15 @@
-# The project's front door. `make help` lists the verbs.
-# Tests mostly wait for servers, so they run in four rows beside each other, one after the other in each row. scripts/side-by-side
-# tells how they get on and keeps all output in .build/test-logs.
+# `make help` lists the targets.
+# The tests mostly wait for servers, so scripts/side-by-side runs them in several processes, each of which runs one test at a time.
+# It keeps their output in .build/test-logs.
 
 SWIFT ?= swift
-# The index is for editors, which make their own. The flag has to be the same everywhere: another one compiles all anew.
+# Only editors need the index store. Every build must use the same flags, because a change recompiles everything.
 BUILD = $(SWIFT) build --disable-index-store $(BUILD_FLAGS)
-# Beside Tests/XCTMain.swift SwiftPM runs Swift Testing only when it is told to; otherwise it runs nothing, and succeeds.
+# Because of Tests/XCTMain.swift, SwiftPM would run no test and succeed without these flags.
 TEST = $(SWIFT) test --skip-build --disable-xctest --enable-swift-testing
+RUN_TESTS = scripts/check-leftovers scripts/side-by-side
 SOURCES = Package.swift Sources Tests
-# Whole clusters in two rows that take about as long.
+# The integration tests are split into three processes with similar durations.
 ROW = IntegrationTests/(BadInput|BadObjects|BesideRealPatroni|InKubernetes|InThePod|WhenTheAPIServerFails)
 SHORT_ROW = IntegrationTests/(AcrossSites|BackupsAcross|ChangingOver|MissedUpstream|ProblemsOf|QuorumCluster|RebuildFrom|RestoreUnder|RollingRestart|SwitchoverTo|WhenTheStore|WhenThings)
 CLUSTERS = '--filter $(ROW)' '--filter $(SHORT_ROW)' '--filter IntegrationTests --skip $(ROW) --skip $(SHORT_ROW)'
@@ -16,21 +17,20 @@ STATIC = -c release --static-swift-stdlib --scratch-path .build-release -Xlinker
 
 .PHONY: help charts image build build-tests release package dist dist-arm64 test-dist test-package test-machines test test-lab test-soak test-restores soak unit only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
 
-help: ## list these verbs
+help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-22s%s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-install-dependencies: ## install what is missing from Debian's packages (root or sudo)
+install-dependencies: ## install the missing Debian packages (needs root or sudo)
 	@scripts/install-dependencies
 
 build: ## debug build of patroni and patronictl
 	$(BUILD) --product patroni
 	$(BUILD) --product patronictl
 
-# Our own modules are compiled anew: after a change of a stored property an incremental optimised build was seen to link
-# objects that disagreed about the layout, and health checks answered nonsense. Without its plan SwiftPM makes the folders
-# again.
+# The project's modules are always recompiled. After a change to a stored property, an incremental optimized build can link object
+# files with different layouts. Removing the build plan makes SwiftPM create the directories again.
 release dist-arm64: export PATRONI_BUILD = $(shell git rev-list --count HEAD).$(shell git rev-parse --short HEAD)
-release: ## the static, stripped program in dist/, under both its names
+release: ## build the static, stripped executable in dist/, as patroni and patronictl
 	rm -rf .build-release/*/release/Patroni*.build .build-release/*/release/Modules/Patroni* .build-release/release.yaml
 	$(SWIFT) build $(STATIC) --product patroni
 	mkdir -p dist
@@ -38,7 +38,7 @@ release: ## the static, stripped program in dist/, under both its names
 	ln -f dist/patroni dist/patronictl
 	@ls -l dist
 
-package: install-dependencies release ## a Debian package for systems like this one, in dist/
+package: install-dependencies release ## build a Debian package for this distribution, in dist/
 	scripts/package
 
 dist: ## the portable binary, .deb, .rpm, .tar.gz, SBOM and checksums in dist/ (needs micromamba; docs/packages.md)
@@ -60,22 +60,22 @@ test-dist: ## the artifacts of `make dist` on Debian 11 to 13, under glibc 2.28 
 	@scripts/install-dependencies --dist
 	scripts/test-dist
 
-test-package: release ## installs it in a clean Debian 12 and upgrades over a running cluster (needs root)
+test-package: release ## install the package in a clean Debian 12, and upgrade a running cluster (needs root)
 	scripts/test-package
 
-test-machines: release ## init, join and leave on clean Debian 12 machines that die and are replaced (needs root)
+test-machines: release ## test init, join, leave and node failures on clean Debian 12 machines (needs root)
 	scripts/test-machines
 
 build-tests: ## debug build of everything
 	$(BUILD) --build-tests
 
-# The tests of patronictl have a process of their own: beside simulated histories, which keep all threads busy, an embedded store
-# may not answer in time.
-test: install-dependencies test-lab build-tests ## all tests: rules, rooms, real PostgreSQL and etcd, beside real Patroni
+# The tests of patronictl do not share a process with the simulator's, which keep all threads busy and can make the embedded store
+# time out.
+test: install-dependencies test-lab build-tests ## run the unit and integration tests, with real PostgreSQL, DCS servers and Patroni
 	@scripts/install-consul
 	@scripts/install-zookeeper
 	@scripts/install-postgres 17 $${FOLDER:-/var/tmp/postgres-versions}/17 > /dev/null || echo "the major upgrade test will fail"
-	scripts/side-by-side $(CLUSTERS) '--filter PatroniDCSTests|TidyTests' \
+	$(RUN_TESTS) $(CLUSTERS) '--filter PatroniDCSTests|TidyTests' \
 	    '--skip IntegrationTests --skip PatroniPostgresTests.(?!IsolatedRecovery) --skip PatroniDCSTests|TidyTests --skip PatroniControlTests $(SKIPPED)' \
 	    '--filter PatroniControlTests|PatroniPostgresTests --skip IsolatedRecoveryTests'
 
@@ -98,17 +98,17 @@ soak: install-dependencies release ## real clusters under random, overlapping fa
 	scripts/soak run --build dist --patroni /var/tmp/python-patroni/bin $(if $(OLD),--previous $(OLD)) $(SOAK) \
 	    --newest-postgres "$$(scripts/install-postgres 18 $${FOLDER:-/var/tmp/postgres-versions}/18)"
 
-# One thread runs a history; the debug builds of the tests look for overlapping accesses.
+# Each history runs on one thread, so exclusivity checks are off. The debug build of the tests has them.
 SIMULATOR = .build-sim/release/patroni-simulator
 BUDGET ?= 150s
 HISTORIES ?= 20000
 
-simulator: ## optimised build of the simulator
+simulator: ## optimized build of the simulator
 	rm -rf .build-sim/*/release/Patroni*.build .build-sim/*/release/Modules/Patroni* .build-sim/release.yaml
 	$(SWIFT) build -c release --static-swift-stdlib --product patroni-simulator --scratch-path .build-sim \
 	    -Xswiftc -enforce-exclusivity=unchecked
 
-simulate: simulator ## whole clusters in virtual time, as many as fit into some minutes (BUDGET=150s); CI runs it
+simulate: simulator ## simulate clusters in virtual time for a few minutes (BUDGET=150s), as CI does
 	$(SIMULATOR) run --once-failed --jobs 2
 	$(SIMULATOR) mutations --known docs/dev/simulator.md --for 3m --jobs 2
 	$(SIMULATOR) run --for $(BUDGET) --histories 4000 --jobs 2
@@ -118,43 +118,43 @@ simulate: simulator ## whole clusters in virtual time, as many as fit into some 
 	$(SIMULATOR) run --for 30s --histories 400 --mode commits --jobs 2
 	$(SIMULATOR) run --for 20s --histories 400 --mode operations --jobs 2
 
-unseen: simulator ## two minutes of histories that nobody has seen before; what fails there is news
+unseen: simulator ## simulate random new seeds for two minutes
 	@first=$${FIRST:-$$(od -An -N4 -tu4 /dev/urandom | tr -d ' ')}; \
-	    echo "Histories that nobody has seen before, from seed $$first on (make unseen FIRST=$$first repeats them):"; \
+	    echo "Simulating from seed $$first. To repeat, run: make unseen FIRST=$$first"; \
 	    $(SIMULATOR) run --for 2m --jobs 2 --from $$first
 
-histories: simulator ## the long evidence: HISTORIES=20000 from seed FIRST=10000001 on, MODE=brief
+histories: simulator ## simulate HISTORIES=20000 seeds, starting at FIRST=10000001, in MODE=brief
 	$(SIMULATOR) run --once-failed --jobs 2
 	$(SIMULATOR) run --histories $(HISTORIES) --from $${FIRST:-10000001} --mode $${MODE:-brief} --jobs 2
 
-mutations: simulator ## looks for the first seed that shows each deliberate mistake, and writes them into docs/dev/simulator.md
+mutations: simulator ## find the first seed that detects each mutation, and record it in docs/dev/simulator.md
 	$(SIMULATOR) mutations --jobs 2 --write docs/dev/simulator.md
 
-model: ## check the models of the failover, and that each deliberate mistake is found (needs Java; LARGE=1: for long)
+model: ## check the failover models and their mutations (needs Java; LARGE=1 takes much longer)
 	@scripts/model
 
-unit: build-tests ## the tests that need no server: core, configuration, house rules
+unit: build-tests ## run the tests that need no server: core, configuration and code conventions
 	$(TEST) --filter 'TidyTests|PatroniCoreTests|PatroniConfigurationTests'
 
-only: build-tests ## the tests whose names match TESTS
-	$(TEST) --filter '$(or $(TESTS),$(error name them: make only TESTS=LifeOfACluster))'
+only: build-tests ## run the tests whose names match TESTS
+	$(TEST) --filter '$(or $(TESTS),$(error name the tests, as in: make only TESTS=LifeOfACluster))'
 
-integration: install-dependencies build-tests ## the tests with whole clusters only
-	scripts/side-by-side $(CLUSTERS)
+integration: install-dependencies build-tests ## run only the integration tests
+	$(RUN_TESTS) $(CLUSTERS)
 
 edges: install-dependencies build-tests ## real servers in rare conditions: hung disks, slow fsync, renamed programs (EDGE=NAME: one suite)
-	PATRONI_EDGES=1 scripts/side-by-side '--filter IntegrationTests/Edge$(EDGE)'
+	PATRONI_EDGES=1 $(RUN_TESTS) '--filter IntegrationTests/Edge$(EDGE)'
 
-headlines: ## the situations of docs/headlines.md on real servers, some 40 minutes
+headlines: ## reproduce the situations of docs/headlines.md on real servers (about 40 minutes)
 	$(MAKE) edges EDGE=Headlines
 
 versions: build-tests ## the tests with real servers on each major version of PostgreSQL (VERSIONS="17 18" TESTS=all)
 	@scripts/versions
 
-test-kubernetes: build-tests ## contract and clusters on a real API server (root; from PATH or conda-forge)
+test-kubernetes: build-tests ## run the DCS and cluster tests against a real Kubernetes API server (needs root)
 	@scripts/test-kubernetes
 
-coverage: ## line coverage of the decisions by the core's tests, file by file; fails below 95 %
+coverage: ## report the core's line coverage per file, and fail below 95 %
 	SWIFT="$(SWIFT)" scripts/coverage
 
 demo: install-dependencies ## show a failover (SYNC=off: asynchronous replication; DCS=etcd3: on etcd; ONCE=1: exit afterwards)
@@ -176,21 +176,21 @@ charts: ## update the chart's alert rules and render it for the tests (needs hel
 	scripts/chart-alerts
 	scripts/render-charts
 
-conformance: release ## Patroni's acceptance suite against dist/ on every store (root; docs/dev/conformance.md)
+conformance: release ## run Patroni's acceptance suite against dist/ with every DCS (needs root; docs/dev/conformance.md)
 	@scripts/conformance
 
-differential: release ## the same questions to Patroni and to dist/ (root; docs/dev/conformance.md)
+differential: release ## compare the responses of Patroni and dist/ (needs root; docs/dev/conformance.md)
 	@scripts/differential
 
-bench: release ## everyday operations beside Patroni (docs/performance.md)
+bench: release ## benchmark routine operations against Patroni (docs/performance.md)
 	@scripts/bench
 
-upgrade: build ## upgrade clusters from the last release and back, on each store, under writes (OLD=DIR: its programs)
+upgrade: build ## upgrade clusters from the last release and back, with each DCS, under writes (OLD=DIR: its programs)
 	@scripts/upgrade $(if $(DCS),--dcs $(DCS))
 
-docs: build-tests ## rewrite what is written from the code: settings, rules, conformance
+docs: build-tests ## regenerate the pages about settings, rules and conformance
 	UPDATE_DOCS=1 $(TEST) --filter 'TidyTests.(DocumentsTests|ManualTests)|HeadlineTests'
 	scripts/conformance-table
 
-clean: ## remove what was built
+clean: ## remove the build products
 	rm -rf .build .build-lint .build-sysroot .build-release .build-arm64 .build-coverage dist

@@ -106,7 +106,7 @@ package enum DCSFactory {
                     settings: settings.withTLSAndEndpointDefaults(isControlClient: isControl), seed: seed, time: time,
                     logger: logger,
                     membershipFile: isControl ? nil : EtcdMembership.path(scope: cluster.scope),
-                    localHost: isControl || configuration.site == nil ? nil : configuration.restAPI.connectAddress.host)
+                    localHost: isControl ? nil : configuration.restAPI.connectAddress.host)
                 return EtcdServer(gateway: gateway, path: path, logger: logger)
             }
         }

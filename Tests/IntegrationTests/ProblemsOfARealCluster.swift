@@ -100,7 +100,9 @@ extension IntegrationTests {
                 try await Shell.check("touch \(leader.folder)/go")
                 let conninfo = TestMember.conninfo([leader.postgresPort], extra: "dbname=shop")
                 _ = try? await TestMember.sql("SELECT", conninfo: conninfo, lab: cluster.lab)
-                try await expect([.pendingRestart, .clientsRejected], on: leader)
+                try await leader.sql("CREATE SEQUENCE s START 2 MAXVALUE 2")
+                for _ in 0..<4 { _ = try? await leader.sql("SELECT nextval('s')") }
+                try await expect([.pendingRestart, .clientsRejected, .statementsFail], on: leader)
 
                 try #require(try await leader.control("pause --wait").succeeded)
                 try await replica.sql("SELECT pg_promote()")

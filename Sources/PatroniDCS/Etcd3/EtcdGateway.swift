@@ -91,8 +91,8 @@ actor EtcdGateway: EtcdClient {
         return response
     }
 
-    /// Switches to the server on this node once it serves a linearizable read. A server in the primary's site would
-    /// fail together with the primary, and its timeout would delay the failover.
+    /// Switches to the server on this node once it serves a linearizable read. A server on the primary's node or in
+    /// its site would fail together with the primary, and its timeout would delay the failover.
     private func returnToLocalServerIfDue() {
         guard let url = hosts.beginLocalProbeIfDue(at: time.now) else { return }
         Task {

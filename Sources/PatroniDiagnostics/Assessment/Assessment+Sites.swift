@@ -53,6 +53,13 @@ extension Cluster {
 extension Assessment {
     /// The advice if commits block in strict mode because no eligible standby is streaming.
     var missingStandbyAdvice: String {
+        let excluded = members.filter { !$0.isLeader && facts.cluster.member($0.name)?.tags.syncPriority == 0 }
+        if !excluded.isEmpty, excluded.count == members.count - 1 {
+            return """
+                Every replica is tagged nosync. Remove the tag from one of them. To allow writes without a synchronous \
+                standby, set synchronous_mode_strict to false.
+                """
+        }
         guard let site = facts.cluster.leaderMember?.site, [.remoteOnly, .localOnly].contains(settings.crossSiteMode)
         else {
             return """

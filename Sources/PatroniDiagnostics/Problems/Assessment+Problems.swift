@@ -89,6 +89,9 @@ extension Assessment {
         var problems = (health(of: name)?.problems ?? []).filter { problem in
             switch problem.code {
             case .archivingFails: response?.whyResponse?["backup"]?["problems"]?.array?.isEmpty != false
+            case .clientsRejected:
+                // A replica's failed login is reported as that replica's problem.
+                !replicaProblems.contains { $0.message.contains(problem.message.split(separator: ": ").last ?? "") }
             case .checkFailed: !member.isLeader || outage == nil
             case .diskFilling:
                 directoryOnFullVolume(of: name) == nil || !problem.advice.hasPrefix(VolumeReport.generalAdvice)

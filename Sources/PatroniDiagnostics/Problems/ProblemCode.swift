@@ -54,6 +54,7 @@ package enum ProblemCode: String, Sendable, CaseIterable {
     case other
 
     case clientsRejected = "clients-rejected"
+    case statementsFail = "statements-fail"
     case pendingRestart = "pending-restart"
     case limitBelowUpstream = "limit-below-upstream"
 }
@@ -134,6 +135,7 @@ extension ProblemCode {
         case .virtualIP: Entry(.warning, "The virtual IP might not follow the leader.", "virtual-ip.md#troubleshooting")
         case .other: Entry(.warning, "An agent reports something else, which is quoted.", "why.md#symptoms")
         case .clientsRejected: Entry(.info, "Some clients cannot log in or write.", "problems.md#checks")
+        case .statementsFail: Entry(.info, "Statements keep failing with the same error.", "problems.md#checks")
         case .pendingRestart: Entry(.info, "A changed setting requires a restart.", "changing-settings.md")
         case .limitBelowUpstream: Entry(.info, "A limit is below the remote primary's.", "changing-settings.md")
         }

@@ -156,13 +156,17 @@ final class HealthInspector {
         func problem(_ code: ProblemCode, _ text: String, _ advice: String) -> ClusterProblem {
             let quoted = Redaction.redactText(text).escapedForDisplay
             return ClusterProblem(
-                code, on: name, message: "PostgreSQL on \(name) has recently logged: \(quoted)".withFullStop,
+                code, on: name, message: "PostgreSQL on \(name) has logged in the last minute: \(quoted)".withFullStop,
                 advice: advice)
         }
         let rejections = messages.compactMap {
             $0.isReadOnlyError && status.isPrimary && !isLogMarkOutdated ? $0.text : $0.clientRejection
         }
+        // A single failure is often an administrator's typing error.
+        let failures = Dictionary(grouping: messages.filter(\.isStatementFailure), by: \.text)
+        let repeated = failures.filter { $0.value.count >= 3 }.keys.min()
         return [
+            repeated.map { problem(.statementsFail, $0, "Check whether that affects an application.") },
             messages.last(where: \.isSystemError).map {
                 problem(.serverError, $0.text, "See its log for the details.")
             },

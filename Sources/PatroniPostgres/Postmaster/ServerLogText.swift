@@ -51,6 +51,22 @@ struct ServerLogText: Sendable, Hashable {
             "permission denied for", "sorry, too many clients", "remaining connection slots",
         ]
 
+        /// Whether a statement has failed because of a limit or a missing object. Such a message contains no data.
+        var isStatementFailure: Bool {
+            severity == "ERROR"
+                && (Self.statementFailurePrefixes.contains { text.hasPrefix($0) }
+                    || text.hasSuffix(" does not exist")
+                        && ["relation ", "column ", "schema "].contains { text.hasPrefix($0) })
+        }
+
+        private static let statementFailurePrefixes = [
+            "nextval: reached", "canceling statement due to statement timeout",
+            "canceling statement due to lock timeout",
+            "canceling statement due to conflict", "temporary file size exceeds", "integer out of range",
+            "deadlock detected",
+            "could not access file \"$libdir",
+        ]
+
         var isReadOnlyError: Bool { severity == "ERROR" && text.hasSuffix("in a read-only transaction") }
 
         private static let systemErrorPrefixes = [

@@ -21,6 +21,14 @@ import Testing
         return readiness.verdict
     }
 
+    @Test func `blocked commits are attributed to the nosync tags`() {
+        var facts = Scene.healthy
+        facts.synchronous(.on, strict: true)
+        facts.writes(.unconfirmedByStandbys, names: "__patroni_strict_sync_replica_placeholder__")
+        for name: MemberName in ["pg2", "pg3"] { facts.change(name) { $0.tags.values["nosync"] = true } }
+        #expect(Assessment(facts).problems.first?.advice.contains("nosync") == true)
+    }
+
     @Test func `the manual lists the catalogue`() {
         let path = "\(#filePath)".components(before: "/Tests/") + "/docs/problems.md"
         let page = HeadlineTests.read(path)
