@@ -87,6 +87,12 @@ extension IntegrationTests {
                     try await expect([.pendingRestart], on: leader)
                 }
 
+                try await leader.sql("ALTER SYSTEM SET fsync = off")
+                try await leader.sql("SELECT pg_reload_conf()")
+                try await expect([.pendingRestart, .unsafeSetting], on: leader)
+                try await leader.sql("ALTER SYSTEM RESET fsync")
+                try await leader.sql("SELECT pg_reload_conf()")
+
                 try await leader.sql("CREATE DATABASE shop")
                 try await leader.sql("ALTER DATABASE shop SET default_transaction_read_only = on")
                 try await expect([.pendingRestart, .clientsRejected], on: leader)

@@ -144,7 +144,7 @@ final class TestCluster: Sendable {
                 postgresql:
             \(options.dynamicPostgres.indented(by: 6))
             \(options.bootstrap.indented(by: 2))
-              initdb: [{encoding: UTF8}, {locale: C.UTF-8}, data-checksums]
+              initdb: [{encoding: UTF8}, {locale: C.UTF-8}, data-checksums, no-sync]
               pg_hba:
               - local all all trust
               - host replication replicator 127.0.0.1/32 md5

@@ -95,6 +95,9 @@ import Testing
             #expect(try slots.update(configured: ["a", "c", "new"], existing: []) == ["a"])
             #expect(try slots.update(configured: ["a", "b"], existing: ["a"]).isEmpty)
             #expect(try slots.update(configured: ["a", "b"], existing: []).isEmpty)
+            #expect(
+                try slots.update(configured: ["a", "b"], existing: ["b"], existingUpstream: ["a", "b", "c"]) == ["a"])
+            #expect(try slots.update(configured: ["a", "b"], existing: []) == ["a"])
         }
     }
 

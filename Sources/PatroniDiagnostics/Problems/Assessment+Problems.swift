@@ -68,7 +68,7 @@ extension Assessment {
             facts.cluster.unreadablePlanKey == nil
         else { return [] }
         let advice =
-            if !replicaProblems.isEmpty {
+            if !replicaProblems.isEmpty || reachableMembers.contains(where: hasLostDCS) {
                 ""
             } else if delayedReplicaNotes.count == members.count - 1 {
                 "All replicas are delayed. Add a replica without recovery_min_apply_delay."

@@ -55,6 +55,7 @@ package enum ProblemCode: String, Sendable, CaseIterable {
 
     case clientsRejected = "clients-rejected"
     case statementsFail = "statements-fail"
+    case unsafeSetting = "unsafe-setting"
     case pendingRestart = "pending-restart"
     case limitBelowUpstream = "limit-below-upstream"
 }
@@ -66,7 +67,7 @@ extension ProblemCode {
         /// A check could not run, so the state is not known.
         case unknown
         case warning
-        /// No risk to the cluster or its data, or possibly intended.
+        /// Harmless to the cluster, or possibly intended.
         case info
     }
 
@@ -136,6 +137,7 @@ extension ProblemCode {
         case .other: Entry(.warning, "An agent reports something else, which is quoted.", "why.md#symptoms")
         case .clientsRejected: Entry(.info, "Some clients cannot log in or write.", "problems.md#checks")
         case .statementsFail: Entry(.info, "Statements keep failing with the same error.", "problems.md#checks")
+        case .unsafeSetting: Entry(.info, "A setting disables a protection of the data.", "problems.md#checks")
         case .pendingRestart: Entry(.info, "A changed setting requires a restart.", "changing-settings.md")
         case .limitBelowUpstream: Entry(.info, "A limit is below the remote primary's.", "changing-settings.md")
         }

@@ -31,6 +31,12 @@ struct ServerChecks: Sendable {
                     advice: "Correct it. Until then, a reload might have no effect, and a restart might fail."))
         }
         health.problems += [row.flatMap(archivingProblem)].compactMap(\.self)
+        if let setting = row?["unsafe_setting"] {
+            health.problems.append(
+                ClusterProblem(
+                    .unsafeSetting, on: name, message: "\(setting) on \(name), which puts the data at risk.",
+                    advice: "Reset it, unless that is intended."))
+        }
         if let restriction = try await connection.query(Self.restrictionQuery, by: deadline).first?[0] {
             health.problems.append(
                 ClusterProblem(
@@ -91,6 +97,8 @@ struct ServerChecks: Sendable {
     /// about the removal of such a parameter has the name only in its text.
     private static let settingsQuery = """
         SELECT current_setting('synchronous_commit') AS level,
+         (SELECT name || ' is ' || setting FROM pg_settings WHERE (name, setting) IN (('fsync', 'off'), ('full_page_writes', 'off'),
+          ('autovacuum', 'off'), ('zero_damaged_pages', 'on'), ('ignore_checksum_failure', 'on')) LIMIT 1) AS unsafe_setting,
          (SELECT concat(f.error, ' (', f.name || ' in ', f.sourcefile, ', line ' || f.sourceline, ')')
           FROM pg_file_settings AS f WHERE f.error IS NOT NULL AND NOT EXISTS (SELECT FROM pg_settings AS s WHERE s.pending_restart
            AND (lower(s.name) = lower(f.name) OR f.sourcefile IS NULL AND strpos(f.error, s.name) > 0)) LIMIT 1) AS file_error,

@@ -73,7 +73,7 @@ final class SlotManager {
                     mayCleanHorizons: desired.mayDropSlotsHoldingBackVacuum, connection, by: deadline,
                     worker: worker,
                     spare: { await self.reviewUnmanagedSlots($0, plan, desired) },
-                    suspended: { await self.suspendedSlots(existing: $0, desired) })
+                    suspended: { await self.suspendedSlots(existing: $0, isPrimary: $1, in: desired.cluster) })
             }
             slotLSNs = round.slotLSNs
             // Publish an invalidation immediately, so that the replicas know of it before a failover.
@@ -101,15 +101,14 @@ final class SlotManager {
     }
 
     /// If the list cannot be read or updated, every permanent logical slot is suspended for this pass.
-    private func suspendedSlots(existing: Set<String>, _ desired: SlotRequirements) async -> Set<String> {
+    private func suspendedSlots(existing: Set<String>, isPrimary: Bool, in cluster: Cluster) async -> Set<String> {
         // Without a configuration, no slot is created.
-        guard desired.cluster.configuration != nil else { return [] }
-        let configured = PermanentSlots.logicalNames(in: desired.cluster)
-        let leader = desired.cluster.leaderMember
-        let invalidated = Set(leader?.name == desired.me ? [] : leader?.invalidatedSlots ?? [])
+        guard cluster.configuration != nil else { return [] }
+        let configured = PermanentSlots.logicalNames(in: cluster)
+        let published = Set((cluster.status.slots ?? [:]).keys).union(cluster.leaderMember?.invalidatedSlots ?? [])
         let list = SuspendedSlots(dataDirectory: instance.settings.dataDirectory)
         return await offPool {
-            (try? list.update(configured: configured, existing: existing, invalidatedOnLeader: invalidated))
+            (try? list.update(configured: configured, existing: existing, existingUpstream: isPrimary ? [] : published))
                 ?? configured
         }
     }

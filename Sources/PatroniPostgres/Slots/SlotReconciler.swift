@@ -109,8 +109,9 @@ enum SlotReconciler {
     /// receives all existing slots except those in `ignore_slots`.
     typealias RetentionFilter = @Sendable (_ slots: [ExistingSlot]) async -> Set<String>
 
-    /// A callback that receives the names of the existing slots, and returns those of the slots that must not be created.
-    typealias SuspensionFilter = @Sendable (_ existing: Set<String>) async -> Set<String>
+    /// A callback that receives the names of the slots that remain after the pass, and returns those of the slots that
+    /// must not be created.
+    typealias SuspensionFilter = @Sendable (_ existing: Set<String>, _ isPrimary: Bool) async -> Set<String>
 
     /// Runs one pass: reads the slots, plans the actions and performs them. A failed action does not prevent the
     /// others. Logical slots are created and advanced by `worker`, for which the pass waits only briefly.
@@ -139,7 +140,9 @@ enum SlotReconciler {
             desired: desired, existing: slots, ignored: ignored, isPaused: isPaused,
             mayDropSlotsHoldingBackVacuum: mayCleanHorizons,
             isPrimary: isPrimary, spared: spared)
-        let suspendedNames = await suspended?(Set(slots.map(\.name))) ?? []
+        var remaining = Set(slots.map(\.name))
+        for case .drop(let name, _) in actions { remaining.remove(name) }
+        let suspendedNames = await suspended?(remaining, isPrimary) ?? []
         var logicalActions: [SlotAction] = []
         for action in actions where !result.slotsMissingWAL.contains(action.slotName) {
             if case .createLogical(let name, _) = action, suspendedNames.contains(name) {

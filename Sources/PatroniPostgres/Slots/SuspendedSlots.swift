@@ -5,12 +5,12 @@ import SystemPackage
 
 /// A consumer resumes at the LSN that it has last applied. After a restore, new commits have lower LSNs, so a consumer
 /// would silently skip them. Without its slot, the consumer gets an error instead. The same applies if a replica is
-/// promoted that has no copy of a slot, because the slot was invalidated on the primary.
+/// promoted that has no copy of one of the primary's slots.
 ///
 /// The names are stored in the data directory, one per line, so that a clone inherits them.
 package struct SuspendedSlots: Sendable {
     static let problem = """
-        was not created again after a restore or its invalidation, because its consumer would skip commits. \
+        was not created again after a restore or a promotion, because its consumer would skip commits. \
         Resynchronize the consumer, and create the slot manually
         """
     /// Stands for the slots that are configured when the file is next read.
@@ -23,13 +23,13 @@ package struct SuspendedSlots: Sendable {
     package func suspendAll() throws(FileError) { try write([Self.everySlot]) }
 
     /// Returns the suspended slots. A slot is no longer suspended once it has existed, or was removed from the
-    /// configuration.
-    func update(configured: Set<String>, existing: Set<String>, invalidatedOnLeader: Set<String> = []) throws(FileError)
+    /// configuration. `existingUpstream` are the primary's slots if this server is a replica.
+    func update(configured: Set<String>, existing: Set<String>, existingUpstream: Set<String> = []) throws(FileError)
         -> Set<String>
     {
         let text = FileReading.exists(file) ? try FileReading.text(file) : nil
         let stored = Set((text ?? "").split(separator: "\n").map(String.init))
-        let listed = stored.contains(Self.everySlot) ? configured : stored.union(invalidatedOnLeader)
+        let listed = stored.contains(Self.everySlot) ? configured : stored.union(existingUpstream)
         let names = listed.intersection(configured).subtracting(existing)
         if names.isEmpty {
             if text != nil { try DurableFile.remove(file) }
