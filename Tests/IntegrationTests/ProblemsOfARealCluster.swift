@@ -51,6 +51,14 @@ extension IntegrationTests {
                 try await leader.sql("ROLLBACK PREPARED 'a'")
                 _ = try await blocked
 
+                async let holder = Shell.run("\(psql) -c 'BEGIN; LOCK TABLE t; SELECT pg_sleep(90)'", seconds: 90)
+                let session = "FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
+                try await eventually("the lock is held") { try await leader.sql("SELECT count(*) \(session)") == "1" }
+                async let waiter = Shell.check("\(psql) -c 'TABLE t'", seconds: 90)
+                try await expect([.sessionsBlocked], on: leader)
+                try await leader.sql("SELECT pg_cancel_backend(pid) \(session)")
+                _ = try await (holder, waiter)
+
                 try await leader.sql("ALTER SYSTEM SET archive_command = 'false planted-argument'")
                 try await leader.sql("SELECT pg_reload_conf(), pg_create_restore_point('a'), pg_switch_wal()")
                 try await Shell.check(
@@ -128,6 +136,10 @@ extension IntegrationTests {
                 let replica = try #require(try await cluster.replicas().first)
                 try await replica.stop()
                 try await invalidateNewSlot(on: leader)
+                try await eventually("each slot is reported once") {
+                    let problems = try await leader.rest("GET", "/problems").body
+                    return ["feed", "own"].allSatisfy { problems.ranges(of: "\\\"\($0)\\\"").count == 1 }
+                }
                 try await expectEvents(
                     ["member_cannot_follow \(replica.name)", "redundancy_lost", "problem \(leader.name)"], in: cluster)
 
@@ -146,7 +158,9 @@ extension IntegrationTests {
 
         private func invalidateNewSlot(on leader: TestMember) async throws {
             let slot = "-s slots.feed.database=postgres -s slots.feed.plugin=pgoutput -p max_slot_wal_keep_size=1MB"
-            try #require(try await leader.control("edit-config --force -q \(slot)").succeeded)
+            try #require(
+                try await leader.control("edit-config --force -q \(slot) -s 'ignore_slots=[{name: own}]'").succeeded)
+            try await leader.sql("SELECT pg_create_physical_replication_slot('own', true)")
             try await eventually("the slot is invalidated") {
                 try await leader.sql("SELECT pg_create_restore_point('a'), pg_switch_wal(); CHECKPOINT")
                 return try await leader.sql("SELECT wal_status FROM pg_replication_slots WHERE slot_name = 'feed'")

@@ -13,7 +13,6 @@ from soak.checkers.split_brain import overlaps
 from soak.cluster_setup import Setup
 from soak.history import LOCAL_ROWS, ROWS, Finding, History, Span, Term, Write
 from soak.outcome import FAILED, HARNESS_ERROR, PASSED, Outcome
-from soak.pending import issue_of
 from soak.plan import Plan
 from soak.reduction import reduce
 from soak.tables import overlapping_pairs
@@ -134,13 +133,6 @@ class ReportTests(unittest.TestCase):
         self.assertEqual(Outcome(1, '', findings=[lost]).verdict, FAILED)
         self.assertEqual(Outcome(1, '', findings=[lost], errors=['no loop device']).verdict, HARNESS_ERROR)
         self.assertEqual(Outcome(1, '', findings=[Finding('lost-commits', 1, '', excuse='asynchronous')]).verdict, PASSED)
-
-    def test_a_known_bug_requires_its_circumstances(self):
-        self.assertEqual(issue_of(Finding('consumer-gap', 1, 'the consumer missed 3 commits without the slot')), 55)
-        self.assertEqual(issue_of(Finding('consumer-gap', 1, 'the consumer missed 3 commits although it had the slot')), 0)
-
-    def test_reassurance_during_a_write_outage_is_not_a_known_bug(self):
-        self.assertEqual(issue_of(Finding('false-reassurance', 1, 'no commit was acknowledged for 15 s')), 0)
 
     def test_only_simultaneous_actions_count_as_a_pair(self):
         outcome = Outcome(1, '', spans=[span('restart', 0, 2), span('pause', 1, 5), span('reload', 3, 4)])

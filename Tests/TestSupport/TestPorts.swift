@@ -8,8 +8,8 @@ package enum TestPorts {
     /// of `scripts/side-by-side` has its own part, because a port appears free until its server has started.
     private static let range: Range<Int> = {
         guard let row = getenv("PATRONI_TEST_ROW").flatMap({ Int(String(cString: $0)) }) else { return 20_000..<32_000 }
-        let first = 20_000 + (row % 6) * 2_000
-        return first..<(first + 2_000)
+        let first = 20_000 + (row % 8) * 1_500
+        return first..<(first + 1_500)
     }()
 
     private static let offset = Mutex(Int(getpid()) * 20)

@@ -62,7 +62,7 @@ def run_plans(
             error = f'the run exited with status {status}: {(directory / "harness.log").read_text()}'
             Outcome(plan.seed, str(plan.setup), errors=[error]).save(directory)
         outcome = Outcome.load(directory)
-        if outcome.verdict == PASSED and not keeps_logs and not any(finding.issue for finding in outcome.findings):
+        if outcome.verdict == PASSED and not keeps_logs:
             for path in [path for path in directory.iterdir() if path.name not in SUMMARY_FILES]:
                 shutil.rmtree(path) if path.is_dir() else path.unlink()
         yield directory, outcome

@@ -96,10 +96,7 @@ def _reduce(options: argparse.Namespace) -> int:
         attempts = ((output / f'attempt-{next(numbers)}', plan) for plan in plans for _ in range(options.times))
         with contextlib.closing(run_plans(attempts, programs, options.jobs)) as results:
             for directory, result in results:
-                if any(
-                    finding.kind == kind and not finding.excuse and finding.issue == findings[0].issue
-                    for finding in result.findings
-                ):
+                if any(finding.kind == kind and finding.is_failure for finding in result.findings):
                     print(f'{kind} also occurs in {directory}', flush=True)
                     return Plan.load(directory / 'plan.json')
         return None

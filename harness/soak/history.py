@@ -65,7 +65,7 @@ class Span:
 
 @dataclass
 class Finding:
-    """A violation. `excuse` is set if the manual allows it, and `issue` if it is a known bug in pending.py."""
+    """A violation. `excuse` is set if the manual allows it."""
 
     kind: str
     time: float
@@ -73,14 +73,13 @@ class Finding:
     excuse: str = ''
     count: int = 1
     episode: int = 0
-    issue: int = 0
 
     @property
     def is_failure(self) -> bool:
-        return not self.excuse and not self.issue
+        return not self.excuse
 
     def __str__(self) -> str:
-        note = f' (allowed: {self.excuse})' if self.excuse else f' (known bug, issue {self.issue})' if self.issue else ''
+        note = f' (allowed: {self.excuse})' if self.excuse else ''
         return f'{self.kind}: {self.detail}{note}'
 
 

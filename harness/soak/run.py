@@ -20,7 +20,6 @@ from .consumer import Consumer
 from .history import Event, History, Span
 from .logs import LogFollower
 from .node import Node
-from .pending import issue_of
 from .programs import Programs
 from .recovery import Recovery
 from .schedule import PRIMARY, TRIGGER, Episode, Step
@@ -114,7 +113,6 @@ class Run:
         self._classified += len(findings)
         for finding in findings:
             finding.episode = len(self.periods)
-            finding.issue = 0 if finding.excuse or self.cluster.is_python else issue_of(finding)
 
     def _spans(self, episode: int) -> list[Span]:
         return [span for span in self.history.spans if span.episode == episode and span.has_run]

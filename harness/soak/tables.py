@@ -49,9 +49,7 @@ def summary(outcomes: Sequence[Outcome]) -> str:
     spans = [span for outcome in outcomes for span in outcome.spans if span.has_run]
     names = {name for name, action in ACTIONS.items() if action.weight}
     pairs = [pair for pair in overlapping_pairs(outcomes) if len(names.intersection(pair)) == 2]
-    notes = Counter(
-        f'{finding.kind}: ' + (finding.excuse or f'issue {finding.issue}') for finding in findings if not finding.is_failure
-    )
+    notes = Counter(f'{finding.kind}: {finding.excuse}' for finding in findings if not finding.is_failure)
     return '\n'.join(
         [
             f'{len(outcomes)} runs, {sum(outcome.seconds for outcome in outcomes) / 3600:.2f} cluster hours: '
@@ -61,7 +59,7 @@ def summary(outcomes: Sequence[Outcome]) -> str:
                 f'and {len(pairs)} of {len(names) * (len(names) - 1) // 2} pairs overlapped.'
             ),
             *(f'Seed {outcome.seed}: {finding}' for outcome in outcomes for finding in outcome.failures),
-            *(['Allowed or known findings:'] if notes else []),
+            *(['Allowed findings:'] if notes else []),
             *(f'{count:5} {note}' for note, count in sorted(notes.items())),
         ]
     )

@@ -11,7 +11,7 @@ COLOURS = {'operator': '#9ecae1', 'repair': '#9ecae1', 'fault': '#fc9272', 'slow
 FAILURE_COLOUR, FINDING_COLOUR = '#cb181d', '#969696'
 LEGEND = {name: colour for name, colour in COLOURS.items() if name != 'repair'} | {
     '!!! bug': FAILURE_COLOUR,
-    '! allowed or known': FINDING_COLOUR,
+    '! allowed': FINDING_COLOUR,
 }
 MARGIN, ROW_HEIGHT, PIXELS_PER_SECOND = 110, 22, 5
 

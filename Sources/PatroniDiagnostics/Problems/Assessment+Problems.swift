@@ -86,19 +86,21 @@ extension Assessment {
     /// The problems that the member's agent has found, unless the assessment already contains them.
     private func reportedProblems(of member: Member) -> [ClusterProblem] {
         let (name, response) = (member.name, facts.responses[member.name])
+        let managedSlots = response?.statusPage?["slot_problems"]?.object?.pairs ?? []
         var problems = (health(of: name)?.problems ?? []).filter { problem in
             switch problem.code {
             case .archivingFails: response?.whyResponse?["backup"]?["problems"]?.array?.isEmpty != false
             case .clientsRejected:
                 // A replica's failed login is reported as that replica's problem.
                 !replicaProblems.contains { $0.message.contains(problem.message.split(separator: ": ").last ?? "") }
+            case .slotUnusable: !managedSlots.contains { problem.message.contains("\"\($0.key)\"") }
             case .checkFailed: !member.isLeader || outage == nil
             case .diskFilling:
                 directoryOnFullVolume(of: name) == nil || !problem.advice.hasPrefix(VolumeReport.generalAdvice)
             default: !members.contains { $0.problem == problem }
             }
         }
-        for (slot, state) in response?.statusPage?["slot_problems"]?.object?.pairs ?? [] {
+        for (slot, state) in managedSlots {
             problems.append(ClusterProblem(slot: slot, on: name, state: state.string ?? "", isLeader: member.isLeader))
         }
         if let delay = applyDelay(of: name), !member.isLeader,

@@ -129,7 +129,7 @@ extension ProblemCode {
         case .slotUnusable: Entry(.warning, "A slot is missing or unusable.", "operations.md#replication-slots")
         case .invalidConfigurationFile: Entry(.warning, "A PostgreSQL file has an error.", "changing-settings.md")
         case .processSuspended: Entry(.warning, "A server process is stopped by a signal.", "problems.md#checks")
-        case .sessionsBlocked: Entry(.warning, "An inactive transaction blocks sessions.", "problems.md#checks")
+        case .sessionsBlocked: Entry(.warning, "A long transaction blocks sessions.", "problems.md#checks")
         case .serverError: Entry(.warning, "The log has an error about files or resources.", "problems.md#checks")
         case .dcsWriteFails: Entry(.warning, "The DCS responds, but rejects writes.", "why.md#availability")
         case .etcd: Entry(.warning, "The cluster's etcd or its maintenance has a problem.", "etcd.md")

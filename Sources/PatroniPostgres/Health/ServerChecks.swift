@@ -31,6 +31,12 @@ struct ServerChecks: Sendable {
                     advice: "Correct it. Until then, a reload might have no effect, and a restart might fail."))
         }
         health.problems += [row.flatMap(archivingProblem)].compactMap(\.self)
+        for slot in try await connection.query(Self.lostSlotsQuery, by: deadline).compactMap({ $0[0] }) {
+            health.problems.append(
+                ClusterProblem(
+                    .slotUnusable, on: name, message: "Replication slot \"\(slot)\" on \(name) has been invalidated.",
+                    advice: "Drop the slot, create it again, and resynchronize its consumer."))
+        }
         if let setting = row?["unsafe_setting"] {
             health.problems.append(
                 ClusterProblem(
@@ -45,13 +51,14 @@ struct ServerChecks: Sendable {
         }
         if let blocker = try await connection.query(Self.blockerQuery, by: deadline).first {
             let pid = blocker.int("pid") ?? 0
-            let holder = pid == 0 ? "a prepared transaction" : "session \(pid), which is idle in a transaction"
+            let activity = blocker.bool("is_idle") ? "is idle in a transaction" : "is running a statement"
+            let holder = pid == 0 ? "a prepared transaction" : "session \(pid), which \(activity)"
             health.problems.append(
                 ClusterProblem(
                     .sessionsBlocked, on: name, message: "Sessions on \(name) are waiting for a lock of \(holder).",
                     advice: pid == 0
                         ? "Find it in pg_prepared_xacts, and commit it or roll it back."
-                        : "End that transaction, for example with pg_terminate_backend(\(pid))."))
+                        : "To release the lock, end that transaction, for example with pg_terminate_backend(\(pid))."))
         }
         health.problems += try await stallProblems()
     }
@@ -75,6 +82,10 @@ struct ServerChecks: Sendable {
             advice: "Check archive_command and the PostgreSQL log. Do not delete files in pg_wal.")
     }
 
+    /// This includes the slots that the agent does not manage.
+    private static let lostSlotsQuery =
+        "SELECT slot_name FROM pg_replication_slots WHERE wal_status = 'lost' ORDER BY 1 LIMIT 10"
+
     /// The test write uses only one database, so it does not detect these settings.
     private static let restrictionQuery = """
         SELECT format('Database "%s" %s.', datname, CASE WHEN NOT datallowconn THEN 'has ALLOW_CONNECTIONS false'
@@ -84,13 +95,17 @@ struct ServerChecks: Sendable {
           AND entry ~* '^default_transaction_read_only=(on|[ty1])')) ORDER BY datname LIMIT 1
         """
 
-    /// Selects a holder of a lock that is not working. `pg_blocking_pids` is expensive, and returns 0 for a prepared
-    /// transaction.
+    /// Selects a holder of a lock that is not working, or that blocks a whole table. `pg_blocking_pids` is expensive, and
+    /// returns 0 for a prepared transaction.
     private static let blockerQuery = """
-        SELECT blocker.pid FROM (SELECT pid FROM pg_stat_activity WHERE wait_event_type = 'Lock'
+        SELECT blocker.pid, holder.state LIKE 'idle in%' AS is_idle
+        FROM (SELECT pid, wait_event FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND backend_type = 'client backend'
           AND wait_event <> 'advisory' AND query_start < now() - interval '5 s' ORDER BY query_start LIMIT 3) AS waiter,
          unnest(pg_blocking_pids(waiter.pid)) AS blocker (pid) LEFT JOIN pg_stat_activity AS holder ON holder.pid = blocker.pid
-        WHERE blocker.pid = 0 OR holder.state LIKE 'idle in%' AND holder.state_change < now() - interval '5 s' LIMIT 1
+        WHERE blocker.pid = 0 OR holder.state LIKE 'idle in%' AND holder.state_change < now() - interval '5 s'
+         OR waiter.wait_event = 'relation' AND holder.state = 'active' AND holder.wait_event_type IS DISTINCT FROM 'Lock'
+          AND holder.xact_start < now() - interval '5 s'
+        ORDER BY is_idle DESC LIMIT 1
         """
 
     /// `pg_file_settings` has the same error for an invalid value as for a change that requires a restart. The error

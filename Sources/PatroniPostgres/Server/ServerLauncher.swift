@@ -55,6 +55,9 @@ struct ServerLauncher {
         } else {
             configuration.selectRole(isPrimary: true)
         }
+        // `server` contains a copy of the settings, so any later change is missing from this start.
+        let settingsRevision = instance.settingsRevision
+        defer { if instance.settingsRevision != settingsRevision { configuration.recordSettingsChangeDuringStart() } }
         let server = try await instance.server()
         try await completePointInTimeRecovery(server, before: role)
         let recovery: RecoverySettings? =
@@ -65,7 +68,6 @@ struct ServerLauncher {
             try await markIfRestoredFromBackup()
             writer.recordReplicaStart()
         }
-        let settingsRevision = instance.settingsRevision
         var parameters = writer.desiredParameters(server)
         var pending = PendingRestart()
         let report = (try? await instance.controlDataReader.pgControldataOutput(by: time.now + .seconds(5))) ?? []
@@ -80,7 +82,6 @@ struct ServerLauncher {
         if recovery == nil { await raiseLimitForPreparedTransactions(in: &parameters, pendingRestart: &pending) }
         try await launch(server, DesiredConfiguration(parameters: parameters, recovery: recovery), timeout: timeout)
         restarts.replace(with: pending)
-        if instance.settingsRevision != settingsRevision { configuration.recordSettingsChangeDuringStart() }
     }
 
     /// Writes `desired` to the configuration files, launches the postmaster and waits until it accepts connections.

@@ -103,7 +103,9 @@ class LogicalDelivery(Checker):
         since, self._checked_until = self._checked_until, period.end
 
         def has_expected_error() -> bool:
-            return consumer.has_lost_slot or (consumer.lacks_slot and period.includes('restore'))
+            event = 'promoted without the slot'
+            had_no_copy = any(self.history.has_event(node.name, event, since) for node in self.cluster.nodes)
+            return consumer.has_lost_slot or (consumer.lacks_slot and (period.includes('restore') or had_no_copy))
 
         poll(lambda: (consumer.read_at or 0) > period.end or has_expected_error(), 90, 0.5)
         if (consumer.read_at or 0) <= period.end:
