@@ -9,12 +9,12 @@ BUILD = $(SWIFT) build --disable-index-store $(BUILD_FLAGS)
 TEST = $(SWIFT) test --skip-build --disable-xctest --enable-swift-testing
 RUN_TESTS = scripts/check-leftovers scripts/side-by-side
 SOURCES = Package.swift Sources Tests
-# The integration tests are split into three processes with similar durations.
+# The integration tests are split into processes with similar durations.
 ROW = IntegrationTests/(BadInput|BadObjects|BesideRealPatroni|InKubernetes|InThePod|WhenTheAPIServerFails)
 SHORT_ROW = IntegrationTests/(AcrossSites|BackupsAcross|ChangingOver|MissedUpstream|QuorumCluster|RebuildFrom|RestoreUnder|RollingRestart|SwitchoverTo|WhenThings)
-# These suites mostly wait for timeouts.
-LOCK_ROW = StoreContractLeaderTests|ProblemsOfARealCluster|WhenTheStoreIsGone
-CLUSTERS = '--filter $(ROW)' '--filter $(SHORT_ROW)' '--filter IntegrationTests --skip $(ROW) --skip $(SHORT_ROW) --skip $(LOCK_ROW)'
+# These suites from several modules mostly wait for timeouts or for recovery.
+WAITING_ROW = StoreContractLeaderTests|IsolatedRecoveryTests|ProblemsOfARealCluster|WhenTheStoreIsGone
+CLUSTERS = '--filter $(ROW)' '--filter $(SHORT_ROW)' '--filter IntegrationTests --skip $(ROW) --skip $(SHORT_ROW) --skip $(WAITING_ROW)'
 STATIC = -c release --static-swift-stdlib --scratch-path .build-release -Xlinker -s
 
 .PHONY: help charts image build build-tests release package dist dist-arm64 test-dist test-package test-machines test test-lab test-soak test-restores soak unit only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
@@ -77,8 +77,8 @@ test: install-dependencies test-lab build-tests ## run the unit and integration 
 	@scripts/install-consul
 	@scripts/install-zookeeper
 	@scripts/install-postgres 17 $${FOLDER:-/var/tmp/postgres-versions}/17 > /dev/null || echo "the major upgrade test will fail"
-	$(RUN_TESTS) $(CLUSTERS) '--filter PatroniDCSTests|TidyTests --skip $(LOCK_ROW)' '--filter $(LOCK_ROW)' \
-	    '--skip IntegrationTests --skip PatroniPostgresTests.(?!IsolatedRecovery) --skip PatroniDCSTests|TidyTests --skip PatroniControlTests $(SKIPPED)' \
+	$(RUN_TESTS) $(CLUSTERS) '--filter PatroniDCSTests|TidyTests --skip $(WAITING_ROW)' '--filter $(WAITING_ROW)' \
+	    '--skip IntegrationTests --skip PatroniPostgresTests --skip PatroniDCSTests|TidyTests --skip PatroniControlTests $(SKIPPED)' \
 	    '--filter PatroniControlTests|PatroniPostgresTests --skip IsolatedRecoveryTests'
 
 test-lab: install-dependencies ## the tests of harness/lab, with real etcd and PostgreSQL
@@ -142,7 +142,7 @@ only: build-tests ## run the tests whose names match TESTS
 	$(TEST) --filter '$(or $(TESTS),$(error name the tests, as in: make only TESTS=LifeOfACluster))'
 
 integration: install-dependencies build-tests ## run only the integration tests
-	$(RUN_TESTS) $(CLUSTERS) '--filter $(LOCK_ROW) --skip PatroniDCSTests'
+	$(RUN_TESTS) $(CLUSTERS) '--filter $(WAITING_ROW) --skip PatroniDCSTests|PatroniPostgresTests'
 
 edges: install-dependencies build-tests ## real servers in rare conditions: hung disks, slow fsync, renamed programs (EDGE=NAME: one suite)
 	PATRONI_EDGES=1 $(RUN_TESTS) '--filter IntegrationTests/Edge$(EDGE)'

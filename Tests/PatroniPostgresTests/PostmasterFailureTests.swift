@@ -91,6 +91,19 @@ import Testing
 
         """
 
+    @Test func `a rejected login names an expired password, but not an unknown role`() {
+        let log = """
+            FATAL:  password authentication failed for user "shop"
+            DETAIL:  User "shop" has an expired password.
+            FATAL:  password authentication failed for user "mistyped-password"
+            DETAIL:  Role "mistyped-password" does not exist.
+            FATAL:  role "root" does not exist
+            """
+        let messages = ServerLogText(log).messages
+        #expect(messages.map { $0.clientRejection?.hasSuffix("expired") } == [true, false, nil])
+        #expect(messages[1].clientRejection?.contains("mistyped") == false && !messages[1].isAboutServer)
+    }
+
     @Test func `tables and JSON are read like lines`() {
         let table = #"""
             2026-01-02 03:04:07 UTC,,,9,,1.9,2,,2026-01-02 03:04:06 UTC,,0,LOG,00000,"listening, too",,,,,,,,"","postmaster",,0

@@ -36,6 +36,15 @@ extension Assessment {
             advice: "Do not restart its agent. This can take long on a large database.")
     }
 
+    /// An agent starts PostgreSQL only after its first DCS request has succeeded or timed out.
+    func firstDCSContactProblem(of name: MemberName) -> ClusterProblem? {
+        guard health(of: name) != nil, facts.responses[name]?.statusPage?["dcs_last_seen"]?.int == 0 else { return nil }
+        return ClusterProblem(
+            .memberWithoutDCS, on: name, shortLabel: "waiting for the DCS",
+            message: "PostgreSQL on \(name) is stopped, and its agent has not reached the DCS since it started.",
+            advice: "If this lasts longer than a few seconds, check its DCS settings and its network.", isSevere: true)
+    }
+
     /// Returns the stall that the replica or its upstream server has detected.
     func stallProblem(of name: MemberName) -> ClusterProblem? {
         facts.responses.keys.sorted().filter { facts.responses[$0]?.statusPage != nil }

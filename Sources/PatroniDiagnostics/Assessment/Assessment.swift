@@ -261,6 +261,7 @@ package struct Assessment: Sendable {
             if let reason = postgresFailureReason(of: name) {
                 return startFailureProblem(of: name, reason: reason, state: row.state)
             }
+            if let problem = firstDCSContactProblem(of: name) { return problem }
             return ClusterProblem(
                 .replicaDown, on: name, shortLabel: row.state,
                 message: "PostgreSQL on \(name) \(Self.statePhrase(row.state)).",

@@ -16,7 +16,9 @@ struct ServerLogText: Sendable, Hashable {
         /// False for a message that can contain SQL text, rows or the value of a setting.
         var isAboutServer: Bool {
             let quoting = ["statement:", "execute ", "duration:", "parameter \"", "fastpath ", "archive command"]
-            if text.hasPrefix("password authentication failed"), clientRejection != text { return false }
+            if text.hasPrefix("password authentication failed"), clientRejection?.hasPrefix(text) != true {
+                return false
+            }
             return (severity == "LOG" || isFatal) && !quoting.contains { text.hasPrefix($0) }
         }
 
@@ -41,6 +43,9 @@ struct ServerLogText: Sendable, Hashable {
                 return nil
             }
             if text.hasPrefix("role \""), text.hasSuffix("does not exist") { return nil }
+            if details.contains(where: { $0.contains("has an expired password") }) {
+                return "\(text): the password has expired"
+            }
             let isRoleMissing = details.contains { $0.hasPrefix("Role \"") && $0.contains("does not exist") }
             return isRoleMissing ? "password authentication failed for a role that does not exist" : text
         }

@@ -29,6 +29,14 @@ import Testing
         #expect(Assessment(facts).problems.first?.advice.contains("nosync") == true)
     }
 
+    @Test func `a stopped replica whose agent has never reached the DCS is reported as such`() {
+        var facts = Scene.healthy
+        facts.state("pg3", .stopped)
+        #expect(codes(facts) == [.replicaDown])
+        facts.set("pg3", "dcs_last_seen", 0)
+        #expect(codes(facts) == [.memberWithoutDCS])
+    }
+
     @Test func `the manual lists the catalogue`() {
         let path = "\(#filePath)".components(before: "/Tests/") + "/docs/problems.md"
         let page = HeadlineTests.read(path)
