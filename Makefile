@@ -147,7 +147,7 @@ integration: install-dependencies build-tests ## run only the integration tests
 edges: install-dependencies build-tests ## real servers in rare conditions: hung disks, slow fsync, renamed programs (EDGE=NAME: one suite)
 	PATRONI_EDGES=1 $(RUN_TESTS) '--filter IntegrationTests/Edge$(EDGE)'
 
-headlines: ## reproduce the situations of docs/headlines.md on real servers (about 40 minutes)
+headlines: ## reproduce the situations of docs/status-messages.md on real servers (about 40 minutes)
 	$(MAKE) edges EDGE=Headlines
 
 versions: build-tests ## the tests with real servers on each major version of PostgreSQL (VERSIONS="17 18" TESTS=all)

@@ -24,7 +24,7 @@ import Testing
 
     @Test func `the printed rules are the rules`() throws {
         try Self.compare(
-            "docs/rules.md", from: "<!-- rules: written by make docs from PatroniHA -->",
+            "docs/dev/decision-rules.md", from: "<!-- rules: written by make docs from PatroniHA -->",
             to: "<!-- end of rules -->", with: Self.rules)
     }
 

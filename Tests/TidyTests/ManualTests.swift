@@ -66,9 +66,10 @@ import Testing
                 file: "Sources/PatroniHA/Election/PromotionObstacle.swift",
                 pattern: #"case \.\w+: "([a-z_]+)""#),
             Place(
-                what: "alert", page: "docs/why.md", file: "examples/prometheus/rules.yml", pattern: #"alert: (\w+)"#),
+                what: "alert", page: "docs/troubleshooting.md", file: "examples/prometheus/rules.yml",
+                pattern: #"alert: (\w+)"#),
             Place(
-                what: "alert", page: "docs/why.md", file: "deploy/helm/patroni/templates/monitoring.yaml",
+                what: "alert", page: "docs/troubleshooting.md", file: "deploy/helm/patroni/templates/monitoring.yaml",
                 pattern: #"alert: (\w+)"#),
         ]
     }

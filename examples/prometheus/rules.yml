@@ -1,4 +1,4 @@
-# Alerts for every cluster that Prometheus scrapes. The label `scope` is the cluster's name. Runbook: docs/why.md#alerts
+# Alerts for every cluster that Prometheus scrapes. The label `scope` is the cluster's name. Runbook: docs/troubleshooting.md#alerts
 # The Helm chart's rules are generated from this file by `make charts`.
 groups:
 - name: patroni

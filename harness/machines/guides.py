@@ -263,7 +263,7 @@ def sites(site):
         for machine in first + second:
             until(lambda m=machine: expect(sql(m, 'SELECT max(n) FROM rows') == row, f'{m.name} lacks row {row}'), 180)
 
-    with Page('two-data-centres.md', first + second) as page:
+    with Page('multi-site.md', first + second) as page:
         page.section('Creating a standby cluster')
         page.run(1)
         copy_file(pg1, '/etc/patroni/patroni.yml', dr1, '/root/patroni.yml')

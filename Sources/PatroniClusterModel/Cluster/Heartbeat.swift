@@ -5,7 +5,7 @@ import PatroniSupport
 
 /// The timing of the heartbeats that prevent split-brain in a sealed failover. A sealed failover does not wait for the
 /// leader lock to expire. Instead, each heartbeat makes a standby promise not to take over for a limited time. If too
-/// few of these promises are still valid, the leader suspends its PostgreSQL (docs/safety.md).
+/// few of these promises are still valid, the leader suspends its PostgreSQL (docs/split-brain.md).
 package enum Heartbeat {
     package static let period: Duration = .milliseconds(500)
     /// After receiving a heartbeat, a standby does not take over for at least this long. A ``TakeoverList`` can require

@@ -82,29 +82,31 @@ extension ProblemCode {
         }
     }
 
-    private static let startup = "why.md#startup-and-connections"
-    private static let replication = "why.md#replication"
+    private static let availability = "troubleshooting.md#availability"
+    private static let startup = "troubleshooting.md#startup-and-connections"
+    private static let replication = "troubleshooting.md#replication"
 
     package var entry: Entry {
         switch self {
         case .splitBrain: Entry(.critical, "Several members accept writes.", "operations.md#maintenance-mode")
         case .noLeader: Entry(.critical, "No member holds the leader lock.", "runbooks/no-leader.md")
-        case .leaderUnreachable: Entry(.critical, "The leader's agent does not respond.", "why.md#availability")
+        case .leaderUnreachable: Entry(.critical, "The leader's agent does not respond.", Self.availability)
         case .leaderDown: Entry(.critical, "PostgreSQL is not running on the leader.", Self.startup)
-        case .promotionInProgress: Entry(.critical, "The leader is still a replica.", "safety.md#pending-promotions")
+        case .promotionInProgress:
+            Entry(.critical, "The leader is still a replica.", "split-brain.md#pending-promotions")
         case .connectionsRefused: Entry(.critical, "The primary rejects new clients, or hangs.", Self.startup)
         case .readOnly: Entry(.critical, "A setting makes new sessions read-only.", "changing-settings.md")
-        case .commitsBlocked: Entry(.critical, "No synchronous standby confirms commits.", "why.md#availability")
+        case .commitsBlocked: Entry(.critical, "No synchronous standby confirms commits.", Self.availability)
         case .standbyClusterNotReceiving: Entry(.critical, "The standby leader receives no WAL.", Self.replication)
         case .operationBlocksWrites: Entry(.critical, "A restore or upgrade blocks writes.", "cluster-operations.md")
         case .dcsUnreachable: Entry(.critical, "The leader cannot reach the DCS.", "runbooks/etcd-quorum.md")
         case .diskFull: Entry(.critical, "A volume has no space or no inodes left.", "runbooks/full-disk.md")
-        case .clusterUnreachable: Entry(.unknown, "No agent was found, or none responds.", "why.md")
+        case .clusterUnreachable: Entry(.unknown, "No agent was found, or none responds.", "troubleshooting.md")
         case .agentLoginRefused: Entry(.unknown, "The leader's agent cannot log in to PostgreSQL.", Self.startup)
         case .checkFailed: Entry(.unknown, "A check could not run.", "problems.md#checks")
         case .memberUnreachable: Entry(.warning, "A replica's agent does not respond.", "node-maintenance.md")
         case .memberMissing: Entry(.warning, "A member is not registered in the DCS.", "node-maintenance.md")
-        case .memberWithoutDCS: Entry(.warning, "A replica or this host cannot reach the DCS.", "why.md#availability")
+        case .memberWithoutDCS: Entry(.warning, "A replica or this host cannot reach the DCS.", Self.availability)
         case .replicaDown: Entry(.warning, "PostgreSQL is not running on a replica.", Self.startup)
         case .replicaStarting: Entry(.warning, "A replica is starting, stopping or being rewound.", Self.startup)
         case .replicaRebuilding: Entry(.warning, "A replica is being created or rebuilt.", "rebuilding.md")
@@ -118,7 +120,7 @@ extension ProblemCode {
         case .delayedCandidate: Entry(.warning, "A delayed replica can be promoted.", "delayed-replica.md")
         case .noFailoverCandidate: Entry(.warning, "No replica could be promoted.", "runbooks/no-leader.md")
         case .commitsNotSynchronous: Entry(.warning, "`synchronous_commit` skips the standbys.", "replication.md")
-        case .sitePolicy: Entry(.warning, "`synchronous_cross_site` is not in effect.", "two-data-centres.md")
+        case .sitePolicy: Entry(.warning, "`synchronous_cross_site` is not in effect.", "multi-site.md")
         case .maintenanceMode: Entry(.warning, "Automatic failover is off.", "operations.md#maintenance-mode")
         case .operationInProgress: Entry(.warning, "A restore or upgrade is running.", "cluster-operations.md")
         case .unreadableKey: Entry(.warning, "A DCS key is unreadable.", "cluster-operations.md#unreadable-keys")
@@ -131,10 +133,10 @@ extension ProblemCode {
         case .processSuspended: Entry(.warning, "A server process is stopped by a signal.", "problems.md#checks")
         case .sessionsBlocked: Entry(.warning, "A long transaction blocks sessions.", "problems.md#checks")
         case .serverError: Entry(.warning, "The log has an error about files or resources.", "problems.md#checks")
-        case .dcsWriteFails: Entry(.warning, "The DCS responds, but rejects writes.", "why.md#availability")
+        case .dcsWriteFails: Entry(.warning, "The DCS responds, but rejects writes.", Self.availability)
         case .etcd: Entry(.warning, "The cluster's etcd or its maintenance has a problem.", "etcd.md")
         case .virtualIP: Entry(.warning, "The virtual IP might not follow the leader.", "virtual-ip.md#troubleshooting")
-        case .other: Entry(.warning, "An agent reports something else, which is quoted.", "why.md#symptoms")
+        case .other: Entry(.warning, "An agent reports something else, which is quoted.", "troubleshooting.md#symptoms")
         case .clientsRejected: Entry(.info, "Some clients cannot log in or write.", "problems.md#checks")
         case .statementsFail: Entry(.info, "Statements keep failing with the same error.", "problems.md#checks")
         case .unsafeSetting: Entry(.info, "A setting disables a protection of the data.", "problems.md#checks")

@@ -17,7 +17,7 @@ package struct Situation: Sendable {
 /// rule matches.
 package struct Rule: Sendable {
     package let name: String
-    /// States the condition and what the agent does. `docs/rules.md` and `patronictl why` show it without context.
+    /// States the condition and what the agent does. The manual and `patronictl why` show it without context.
     package let explanation: String
     let decide: @Sendable (Situation) -> Decision?
 

@@ -1,4 +1,4 @@
-// The situations of docs/headlines.md on real servers, and what patronictl tells who asks first when the store is silent already.
+// The situations of docs/status-messages.md on real servers, and the first response of patronictl during a DCS outage.
 
 import Glibc
 import Testing

@@ -205,7 +205,7 @@ networkPolicy:
 # Objects for the Prometheus operator.
 monitoring:
   podMonitor: false
-  # Create the alerts that docs/why.md#alerts describes.
+  # Create the alerts that docs/troubleshooting.md#alerts describes.
   rules: false
   # The port name of a postgres_exporter sidecar (see extraContainers and cases/monitoring.yaml). The PodMonitor scrapes that port
   # too, which the alert PatroniArchivingFails requires.

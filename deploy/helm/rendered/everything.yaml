@@ -28,7 +28,7 @@ spec:
           key: ca.crt
       serverName: "batman.databases.svc"
 ---
-# Runbook: docs/why.md#alerts
+# Runbook: docs/troubleshooting.md#alerts
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:

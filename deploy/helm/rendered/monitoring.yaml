@@ -99,7 +99,7 @@ spec:
   - port: "exporter"
     interval: "30s"
 ---
-# Runbook: docs/why.md#alerts
+# Runbook: docs/troubleshooting.md#alerts
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:

@@ -96,7 +96,7 @@ spec:
           key: ca.crt
       serverName: "demo.databases.svc"
 ---
-# Runbook: docs/why.md#alerts
+# Runbook: docs/troubleshooting.md#alerts
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from ..history import History, Term, Write
 from .base import Checker, Period
 
-# A host that resumes can accept writes for this many seconds, until its fencer is scheduled (docs/safety.md).
+# A host that resumes can accept writes for this many seconds, until its fencer is scheduled (docs/split-brain.md).
 RESUME_TOLERANCE = 2.0
 
 

@@ -33,7 +33,7 @@ spec:
 {{- $ours := printf "{namespace=%q,scope=%q}" .Release.Namespace $scope }}
 {{- $pods := printf "namespace=%q,pod=~\"%s-[0-9]+\"" .Release.Namespace $scope }}
 ---
-# Runbook: docs/why.md#alerts
+# Runbook: docs/troubleshooting.md#alerts
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
