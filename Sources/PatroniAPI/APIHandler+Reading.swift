@@ -63,8 +63,10 @@ extension APIHandler {
 
     private func currentWhyPage() async -> WhyPage {
         let health = await backend.checkHealth()
-        return await WhyPage(
+        var page = await WhyPage(
             of: publishedStatus.current, backend: backend, backups: backups, health: health, time: time)
+        page.missingMembers = await problemMonitor.updateMissingMembers()
+        return page
     }
 
     func problemsPage(_ request: ServerRequest) async -> ServerResponse {

@@ -47,11 +47,12 @@ package final class APIServer: ReconfigurableRESTAPI {
         return nil
     }
 
-    /// Sends notifications about problems while this member is the leader, until the task is cancelled. The cluster is
-    /// assessed only while `isEnabled` returns true.
-    package func sendProblemNotifications(to notifier: any Notifier, if isEnabled: () async -> Bool) async {
+    /// Tracks the cluster's members until the task is cancelled. While `isEnabled` returns true, it also assesses the
+    /// cluster, and sends notifications about problems if this member is the leader.
+    package func monitorProblems(notifying notifier: any Notifier, if isEnabled: () async -> Bool) async {
         var events = ProblemEventMonitor()
         while !Task.isCancelled {
+            await handler.problemMonitor.updateMissingMembers()
             await handler.time.sleep(until: handler.time.now + handler.publishedStatus.current.settings.ttl / 2)
             guard !Task.isCancelled, await isEnabled() else {
                 events = ProblemEventMonitor()

@@ -177,6 +177,19 @@ extension IntegrationTests {
             }
         }
 
+        @Test func `a missing member is reported in a cluster without replication slots`() async throws {
+            let ours = try await Lab.shared.value.ours
+            var options = ClusterOptions()
+            options.dynamicPostgres.append("use_slots: false")
+            try await TestCluster.with(.embedded, members: [ours, ours], options: options) { cluster in
+                let leader = try await cluster.waitForLeader()
+                let replica = try #require(try await cluster.replicas().first)
+                try await expect([], on: leader)
+                try await replica.killNode()
+                try await expect([.memberMissing, .noFailoverCandidate], on: leader)
+            }
+        }
+
         private func expectWarningsAboutIneffectiveChanges(on leader: TestMember) async throws {
             let edit = try await leader.control("edit-config --force -q -p work_mem=4G -p archive_command=cp")
             #expect("\(edit)".contains("invalid value") && "\(edit)".contains("ALTER SYSTEM"), "\(edit)")

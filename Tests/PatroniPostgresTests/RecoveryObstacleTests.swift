@@ -89,7 +89,11 @@ import Testing
             _ = try await server.start([("session_preload_libraries", "no_such_library")])
             let report = await WriteProbe(settings: server.settings).run(by: soon())
             #expect(report?.isBlocked == true)
-            #expect(report?.blockedReason?.contains("no_such_library") == true)
+            guard case .connectionRefused(let message)? = report?.outcome else {
+                Issue.record("unexpected report: \(String(describing: report))")
+                return
+            }
+            #expect(message.contains("no_such_library"))
         }
     }
 }

@@ -51,6 +51,14 @@ actor ProblemMonitor {
     /// Generates no WAL, so that it can run periodically. A replica therefore does not detect that writes fail.
     func assessWithoutWriting() async -> Assessment { await Assessment(facts(requestsTestWrite: false)) }
 
+    /// Records the registered members, and returns those that have disappeared. A call every `ttl` / 2 sees the key of
+    /// every member that fails.
+    @discardableResult
+    func updateMissingMembers() -> [MemberName] {
+        if let cluster = status.current.cluster { absentMembers.update(with: cluster, at: time.wallTime) }
+        return absentMembers.absentSince.keys.sorted()
+    }
+
     /// The leader never makes a test write for its own assessment, so that an idle cluster generates no WAL.
     private func facts(requestsTestWrite: Bool) async -> ClusterFacts {
         let snapshot = await liveStatus.status(since: time.now - .seconds(1), timeout: .seconds(2)).snapshot

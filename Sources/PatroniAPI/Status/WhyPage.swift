@@ -17,6 +17,8 @@ struct WhyPage: Sendable {
     var backup: BackupReport?
     var health: MemberHealth?
     var stateSince: WallTime?
+    /// The members whose keys have disappeared from the DCS. Without replication slots, the DCS has no trace of them.
+    var missingMembers: [MemberName] = []
 
     /// The maximum number of flight record entries in the `recent` list of the response.
     static let recentChangeLimit = 20
@@ -49,6 +51,7 @@ struct WhyPage: Sendable {
         if let etcdReport { out["etcd"] = etcdReport.json }
         if let backup { out["backup"] = backup.json }
         if let virtualIP { out["virtual_ip"] = virtualIP.json }
+        if !missingMembers.isEmpty { out["missing_members"] = .array(missingMembers.map { .string($0.text) }) }
         if let lastKnownCluster { out["remembered"] = .object(lastKnownCluster) }
         return out
     }

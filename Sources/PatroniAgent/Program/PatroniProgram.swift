@@ -102,7 +102,7 @@ struct PatroniProgram: Sendable {
         let handingOver = Task { await handover.run() }
         let testing = Task { await RestoreTestScheduler(verifier, for: agent).run() }
         let notifying = Task {
-            await server.sendProblemNotifications(to: agent.ports.notifier) {
+            await server.monitorProblems(notifying: agent.ports.notifier) {
                 await agent.configuration.local.notifications != NotificationSettings()
             }
         }

@@ -84,16 +84,18 @@ package struct Assessment: Sendable {
         return Member(name: name, problem: trouble)
     }
 
-    /// The members that left the DCS before this process started observing the cluster. They are recognized by their
-    /// replication slots, which the leader retains for `member_slots_ttl`. Slot names are normalized, so the original
-    /// member name is looked up in other DCS keys where possible.
+    /// The members that left the DCS before this process started observing the cluster. The agents report those that
+    /// they have seen, and the leader retains their replication slots for `member_slots_ttl`. Slot names are normalized,
+    /// so the original member name is looked up where possible.
     private var membersAbsentBeforeObservation: [MemberName] {
         let known = Set(members.map(\.name.slotName))
         let cluster = facts.cluster
+        let reported = facts.responses.values.flatMap { $0.whyResponse?["missing_members"]?.array ?? [] }
+            .compactMap { $0.string.map { MemberName($0) } }.sorted()
         let names =
             (cluster.history?.rows ?? []).compactMap(\.newLeader) + (cluster.failsafe ?? [:]).keys.sorted()
-            + cluster.sync.standbys
-        return (cluster.status.retainedSlots ?? []).filter { !known.contains($0) }.map { slot in
+            + cluster.sync.standbys + reported
+        return Set((cluster.status.retainedSlots ?? []) + reported.map(\.slotName)).subtracting(known).map { slot in
             names.last { $0.slotName == slot } ?? MemberName(slot)
         }
     }

@@ -69,17 +69,6 @@ package struct WriteReport: Sendable, Hashable {
         return outcome != .written
     }
 
-    /// The reason why writes are blocked, or nil if there is no known reason.
-    package var blockedReason: String? {
-        switch outcome {
-        case .written, .loginRefused: nil
-        case .unconfirmedByStandbys: "no synchronous standby is confirming commits"
-        case .readOnly(let setting): "\(setting) is on"
-        case .connectionRefused(let why): "PostgreSQL is rejecting new clients: \(why)"
-        case .timedOut(let why): why.isEmpty ? "PostgreSQL is not responding to new clients" : why
-        }
-    }
-
     package var json: JSONObject {
         var out: JSONObject = ["writes": .string(outcomeCode), "at": .string(at.iso8601())]
         switch outcome {

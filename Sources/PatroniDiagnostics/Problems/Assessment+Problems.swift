@@ -67,13 +67,16 @@ extension Assessment {
         guard let leader, failoverCandidates.isEmpty, members.count > 1,
             facts.cluster.unreadablePlanKey == nil
         else { return [] }
+        let hasPotentialStandby = facts.cluster.members.contains { $0.name != leader.name && $0.tags.canBeSynchronous }
         let advice =
             if !replicaProblems.isEmpty || reachableMembers.contains(where: hasLostDCS) {
                 ""
             } else if delayedReplicaNotes.count == members.count - 1 {
                 "All replicas are delayed. Add a replica without recovery_min_apply_delay."
+            } else if lacksSynchronousStandby, hasPotentialStandby {
+                "There is no synchronous standby. If this lasts longer than a few seconds, check the log on \(leader.name)."
             } else if lacksSynchronousStandby {
-                "There is no synchronous standby. If this lasts longer than a few seconds, remove the nosync tag from a replica."
+                "No replica can be a synchronous standby. Remove the nosync or sync_priority tag from a replica."
             } else {
                 "The replicas' tags prevent promotion. Remove the nofailover tag from a replica, or add a replica."
             }
