@@ -9,12 +9,14 @@
 %global dropin /etc/systemd/system/patroni.service.d/00-previous-package.conf
 
 Name: patroni-swift
+%{?package_epoch:Epoch: %{package_epoch}}
 Version: %{package_version}
 Release: 1
 Summary: High availability for PostgreSQL, compatible with Patroni
 Group: Applications/Databases
 License: MIT
-Packager: The project's developers <noreply@localhost>
+Packager: %{package_maintainer}
+%{?package_url:URL: %{package_url}}
 Provides: patroni = 4.1.5
 Conflicts: patroni
 Requires: util-linux
@@ -113,5 +115,5 @@ done
 %license /usr/share/licenses/patroni-swift
 
 %changelog
-* %{package_date} The project's developers <noreply@localhost> - %{version}-1
+* %{package_date} %{package_maintainer} - %{?package_epoch:%{package_epoch}:}%{version}-1
 - See CHANGELOG.md in the documentation directory.
