@@ -17,7 +17,7 @@ WAITING_ROW = StoreContractLeaderTests|IsolatedRecoveryTests|ProblemsOfARealClus
 CLUSTERS = '--filter $(ROW)' '--filter $(SHORT_ROW)' '--filter IntegrationTests --skip $(ROW) --skip $(SHORT_ROW) --skip $(WAITING_ROW)'
 STATIC = -c release --static-swift-stdlib --scratch-path .build-release -Xlinker -s
 
-.PHONY: help charts image build build-tests release package dist dist-arm64 test-dist test-package test-machines test test-lab test-soak test-restores soak unit only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
+.PHONY: help charts image build build-tests release release-check package dist dist-arm64 test-dist test-package test-machines test test-lab test-soak test-restores soak unit only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-22s%s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -43,24 +43,28 @@ release: ## build the static, stripped executable in dist/, as patroni and patro
 package: install-dependencies release ## build a Debian package for this distribution, in dist/
 	scripts/package
 
-dist: ## the portable binary, .deb, .rpm, .tar.gz, SBOM and checksums in dist/ (needs micromamba; docs/packages.md)
+dist: ## build the packages, chart, SBOM and checksums in dist/, and sign them if a key is set (needs micromamba; docs/packages.md)
 	@scripts/install-sysroot .build-sysroot
 	@scripts/install-dependencies --dist
+	@scripts/sign --check
 	$(MAKE) release
 	scripts/link-portable
 	scripts/dist
 
 dist-arm64: export CROSS_ARM64 = 1
-dist-arm64: ## experimental: the same for arm64, cross-compiled on x86-64, in dist/arm64/ (needs root and qemu-user-static)
+dist-arm64: ## unverified: the same for arm64, cross-compiled on x86-64, in dist/arm64/ (needs root and qemu-user-static)
 	@scripts/install-sysroot .build-arm64/sysroot
 	@scripts/install-dependencies --dist
 	scripts/cross-build
 	scripts/link-portable
 	scripts/dist
 
-test-dist: ## the artifacts of `make dist` on Debian 11 to 13, under glibc 2.28 and with rpm (needs root)
+test-dist: ## test the artifacts of `make dist` on Debian 11 to 13, under glibc 2.28, with rpm, and signed (needs root)
 	@scripts/install-dependencies --dist
 	scripts/test-dist
+
+release-check: ## run every suite that CI omits, resuming on the same commit (needs root; SUITES='a b': only these)
+	@scripts/release-check $(SUITES)
 
 test-package: release ## install the package in a clean Debian 12, and upgrade a running cluster (needs root)
 	scripts/test-package
