@@ -187,4 +187,15 @@ import Testing
     func `processes are classified by their title`(_ title: String, _ isClient: Bool) {
         #expect(ServerProcess(pid: 1, title: title).isClientBackend == isClient)
     }
+
+    /// The first two lists are what PostgreSQL 15 and 18 leave if a fast shutdown interrupts a crash restart.
+    @Test(arguments: [
+        (["postgres: c: logger "], true), (["postgres: c: io worker 0", "postgres: io worker 1"], true),
+        (["/usr/lib/postgresql/15/bin/postgres"], true), (["postgres: c: startup recovering 0001"], false),
+        (["postgres: c: alice shop [local] idle"], false),
+    ])
+    func `a shutdown that only waits for an idle checkpointer is recognized`(_ others: [String], _ isStuck: Bool) {
+        let processes = (others + ["postgres: c: checkpointer "]).map { ServerProcess(pid: 1, title: $0) }
+        #expect(processes.hasOnlyIdleCheckpointer == isStuck)
+    }
 }

@@ -17,7 +17,11 @@ struct ServerProcess: Sendable, Hashable {
 
     var isWALReceiver: Bool { title.contains("walreceiver") }
 
-    var isLogger: Bool { title.trimmed.hasSuffix(": logger") }
+    /// Whether the process stays until the checkpointer has exited, or has no title because it only rejects a client.
+    fileprivate var isIrrelevantToShutdown: Bool {
+        title.trimmed.hasSuffix(": logger") || !title.contains("postgres: ")
+            || !isClientBackend && title.contains(": io worker ")
+    }
 
     /// During a shutdown checkpoint or restartpoint, the title continues with `performing shutdown`.
     var isIdleCheckpointer: Bool { title.trimmed.hasSuffix(": checkpointer") }
@@ -55,6 +59,10 @@ struct ServerProcess: Sendable, Hashable {
     ]
 }
 
+extension [ServerProcess] {
+    var hasOnlyIdleCheckpointer: Bool { filter { !$0.isIrrelevantToShutdown }.map(\.isIdleCheckpointer) == [true] }
+}
+
 extension Postmaster {
     func children() async -> [ServerProcess] {
         let pid = pid
@@ -80,7 +88,7 @@ extension Postmaster {
             walSenders: children.filter(\.isWALSender).map { .init(pid: $0.pid, sentLSN: $0.sentLSN) },
             isFrozen: isFrozen || server.contains(where: \.isSuspended),
             archivingFile: server.lazy.compactMap(\.fileBeingArchived).first)
-        snapshot.hasOnlyIdleCheckpointer = children.filter { !$0.isLogger }.map(\.isIdleCheckpointer) == [true]
+        snapshot.hasOnlyIdleCheckpointer = children.hasOnlyIdleCheckpointer
         if let checkpointer = children.first(where: \.isCheckpointer) {
             snapshot.checkpointerBytesWritten = await offPool { ProcessIO(of: checkpointer.pid)?.bytesWritten }
         }
