@@ -152,6 +152,11 @@ package struct Assessment: Sendable {
     {
         let name = row.name
         if member.isUnreachable { return unreachableProblem(of: name, leader) }
+        if let leader, [name, leader.name].allSatisfy({ facts.responses[$0]?.acceptsWrites == true }) {
+            return ClusterProblem(
+                .notStreaming, on: name, shortLabel: "second primary",
+                message: "\(name) is running as a primary without the leader lock.", advice: "", isSevere: true)
+        }
         if let trouble = fullVolumeProblem(of: name) ?? cloneProblem(of: name) ?? rebuildProblem(of: row)
             ?? rejoinProblem(of: name)
             ?? problem(withState: row)

@@ -175,7 +175,9 @@ extension Assessment {
     var failoverCandidatesText: String {
         if failoverCandidates.count > 4 { return "\(failoverCandidates.count) replicas are failover candidates." }
         let names = failoverCandidates.map(\.name.text).joined(separator: ", ")
-        return "Failover \(failoverCandidates.count == 1 ? "candidate" : "candidates"): \(names)."
+        let areAllBehind = leader != nil && failoverCandidates.allSatisfy { $0.problem?.code == .notStreaming }
+        let caveat = areAllBehind && !failoverCandidates.isEmpty ? " (without the latest commits)" : ""
+        return "Failover \(failoverCandidates.count == 1 ? "candidate" : "candidates"): \(names)\(caveat)."
     }
 
     private var dcsErrorDetails: [String] { facts.dcsError.map { [$0] } ?? [] }

@@ -168,7 +168,9 @@ final class HealthInspector {
         return [
             repeated.map { problem(.statementsFail, $0, "Check whether that affects an application.") },
             messages.last(where: \.isSystemError).map {
-                problem(.serverError, $0.text, "See its log for the details.")
+                let remedy = "A data page is corrupt. Check the storage, and switch over to an intact replica."
+                return problem(
+                    .serverError, $0.text, $0.text.hasPrefix("invalid page") ? remedy : "See its log for the details.")
             },
             rejections.last.map { problem(.clientsRejected, $0, "Check whether that client is an application.") },
         ].compactMap(\.self)
