@@ -201,6 +201,8 @@ package struct PostgresSettings: Sendable, Equatable {
     package var configBaseName = "postgresql"
     /// The directory of the PostgreSQL binaries. If empty, the binaries are looked up in PATH.
     package var binDirectory: FilePath = ""
+    /// Whether ``binDirectory`` depends on the data directory, so that new data requires a reload.
+    package var matchesDataVersion = false
     /// Maps a standard binary name to its custom name, for example `pg_ctl` to `pg_ctl15`.
     package var binaryNames: [String: String] = [:]
     /// The password file. The default is `~/pgpass`.

@@ -1,5 +1,6 @@
 // Schedules and performs the deletion of the old data directory after a major upgrade.
 
+import PatroniConfiguration
 import PatroniPlatform
 import PatroniPorts
 import PatroniPostgres

@@ -1,6 +1,7 @@
 // Lets pg_basebackup write to tablespace directories that still contain the old cluster's files. All functions block.
 
 import Glibc
+import PatroniConfiguration
 import PatroniPlatform
 import PatroniPostgres
 import SystemPackage

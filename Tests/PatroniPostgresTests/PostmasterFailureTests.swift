@@ -1,5 +1,6 @@
 // PostgreSQL does not start: it says itself why, and the agent passes that on, wherever it was written.
 
+import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage

@@ -131,6 +131,7 @@ package actor BackupService {
             let ownership = StanzaOwnership(stanza: stanza, id: member.backup.ownerID)
             try await ownership.writeConfigurationFile()
             if isPrimary {
+                if try await stanza.createIfMissing() { log.info("created stanza \"\(settings.stanza)\"") }
                 try await backUpIfNeeded(stanza, ownership)
             } else if assignment?.role != .suspended {
                 // A replica that cannot reach the repository would be unable to archive after a failover.

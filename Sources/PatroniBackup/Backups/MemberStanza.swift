@@ -14,6 +14,8 @@ struct MemberStanza: Sendable {
     let workDirectory: FilePath
     /// Nil if the operator maintains the pgBackRest configuration.
     let configuration: PgBackRestConfiguration?
+    /// Whether the agent supplies the credentials for PostgreSQL and the retention.
+    let isManaged: Bool
     var pgBackRest: PgBackRest
 
     init(_ settings: BackupSettings, of member: AgentConfiguration, workDirectory: FilePath? = nil) throws(BackupError)
@@ -31,6 +33,7 @@ struct MemberStanza: Sendable {
                 repository: repository, stanza: settings.stanza, credentials: member.credentials,
                 dataDirectory: postgres.dataDirectory, workDirectory: member.workDirectory)
         }
+        isManaged = configuration != nil || member.managesStanza
         pgBackRest = PgBackRest(stanza: settings.stanza, configurationFile: configuration?.file)
         (self.settings, self.scope, self.postgres, workDirectory) = (settings, scope, postgres, member.workDirectory)
     }
@@ -48,6 +51,14 @@ struct MemberStanza: Sendable {
             hint: "Check that the repository is mounted. To create the stanza, run \"patronictl backup setup\".")
     }
 
+    /// Creates a missing stanza in the operator's repository, and returns whether it was missing. The agent's own
+    /// repository is excluded, because only `backup setup` verifies that it is mounted and shared.
+    func createIfMissing() async throws(BackupError) -> Bool {
+        guard isManaged, configuration == nil, try await pgBackRest.info().currentDatabase == nil else { return false }
+        try await runConnected("stanza-create")
+        return true
+    }
+
     /// Returns whether the stanza must be upgraded. Throws if it holds the backups of an unrelated database.
     func needsUpgrade(_ database: StanzaInfo.Database, for primary: PrimaryState) async throws(BackupError) -> Bool {
         if database.systemIdentifier == primary.systemIdentifier, database.majorVersion == primary.majorVersion {
@@ -57,7 +68,7 @@ struct MemberStanza: Sendable {
         throw .foreignStanza(settings.stanza, database)
     }
 
-    /// Runs a command that connects to PostgreSQL. With the agent's configuration file, it uses the agent's credentials.
+    /// Runs a command that connects to PostgreSQL. For a managed stanza, it uses the agent's credentials.
     func runConnected(
         _ command: String, _ arguments: [String] = [],
         by deadline: Moment = SystemClock().now + PgBackRest.queryTimeout,
@@ -65,8 +76,8 @@ struct MemberStanza: Sendable {
     ) async throws(BackupError) {
         var (pgBackRest, arguments) = (pgBackRest, arguments)
         // A backup is labelled with the local time, and fails if its label is older than one from another node.
-        if configuration != nil { pgBackRest.environment["TZ"] = "UTC" }
-        for (name, value) in configuration == nil ? [:] : postgres.agentConnection.parameters {
+        if isManaged { pgBackRest.environment["TZ"] = "UTC" }
+        for (name, value) in isManaged ? postgres.agentConnection.parameters : [:] {
             if let option = Self.connectionOptions[name] { arguments.append("--\(option)=\(value)") }
             if let variable = Self.connectionVariables[name] { pgBackRest.environment[variable] = value }
         }
@@ -108,7 +119,7 @@ struct MemberStanza: Sendable {
     {
         let retention = ["--repo1-retention-full-type=time", "--repo1-retention-full=\(settings.keepDays)"]
         try await runConnected(
-            "backup", ["--type=\(type.rawValue)", "--no-backup-standby"] + (configuration == nil ? [] : retention),
+            "backup", ["--type=\(type.rawValue)", "--no-backup-standby"] + (isManaged ? retention : []),
             by: .distantFuture, onProgress: onProgress)
     }
 

@@ -1,6 +1,7 @@
 // Runs PostgreSQL on a restored data directory, without any effect outside that directory.
 
 import Glibc
+import PatroniConfiguration
 import PatroniPlatform
 import PatroniPostgres
 import PatroniSupport

@@ -30,7 +30,7 @@ struct RestoreTestRecord: Sendable, Hashable, Codable {
 
 extension MemberStanza {
     /// An operator's own repository is written only if the operator has scheduled restore tests.
-    private var recordsRestoreTests: Bool { configuration != nil || settings.verifyEveryDays > 0 }
+    private var recordsRestoreTests: Bool { isManaged || settings.verifyEveryDays > 0 }
 
     func restoreTestRecord(in database: StanzaInfo.Database) async throws(BackupError) -> RestoreTestRecord? {
         guard recordsRestoreTests else { return nil }

@@ -121,6 +121,8 @@ package struct MemberBackupSettings: Sendable, Hashable {
     /// See ``BackupSettings/ownerKey``.
     package var ownerID: String?
     package var credentials = BackupCredentials()
+    /// Whether the agent creates the stanza and expires backups although the operator configures the repository.
+    package var managesStanza = false
     /// The directory for pgBackRest's configuration and lock files. It is outside the data directory, so that the
     /// credentials are not copied into backups.
     package var workDirectory: FilePath
@@ -132,6 +134,7 @@ package struct MemberBackupSettings: Sendable, Hashable {
         shared = try? BackupSettings(dynamic: dynamic, cluster: cluster)
         ownerID = dynamic[BackupSettings.ownerKey]?.string
         credentials = BackupCredentials(local: local)
+        managesStanza = SettingsReader(local).flag("backup.manage_stanza")
         if let path = SettingsReader(local).path("backup.work_dir") {
             workDirectory = dataDirectory.parent.pushing(path).lexicallyNormalized()
         }

@@ -26,6 +26,7 @@ extension PostgresSettings {
         configDirectory = normalized(reader.nonEmptyText("postgresql.config_dir") ?? data)
         configBaseName = reader.nonEmptyText("postgresql.config_base_name") ?? configBaseName
         binDirectory = reader.nonEmptyText("postgresql.bin_dir").map(normalized) ?? ""
+        matchesDataVersion = reader.flag("postgresql.match_data_version")
         database = reader.nonEmptyText("postgresql.database") ?? database
         for program in Schema.postgresBinaryNames {
             if let name = reader.tree.value("postgresql.bin_name.\(program)")?.string { binaryNames[program] = name }

@@ -5,14 +5,16 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// An override of `postgresql.bin_dir` that a major upgrade writes to the two-line YAML file `DATA_DIR.bin_dir`, next
+/// An override of `postgresql.bin_dir` that a major upgrade writes to the YAML file `DATA_DIR.bin_dir`, next
 /// to the data directory. The upgrade does not edit the local configuration file, which often belongs to root or to
-/// another tool. The override stops applying as soon as an administrator changes `bin_dir` in the configuration file.
+/// another tool. The override applies only while `bin_dir` is one of the directories that upgrades have replaced.
 package struct BinDirectoryOverride: Sendable, Hashable {
     /// The `bin_dir` in the configuration.
     package var configuredDirectory: FilePath
     /// The directory that is used instead.
     package var replacementDirectory: FilePath
+    /// The replacements of earlier upgrades. The administrator might have set `bin_dir` to one and kept this file.
+    var intermediateDirectories: [FilePath] = []
 
     package init(configuredDirectory: FilePath, replacementDirectory: FilePath) {
         self.configuredDirectory = configuredDirectory
@@ -29,8 +31,10 @@ package struct BinDirectoryOverride: Sendable, Hashable {
             let note = try? YAML.parse(bytes, source: filePath(forDataDirectory: dataDirectory).string),
             let directory = note["bin_dir"]?.string
         else { return nil }
-        return BinDirectoryOverride(
+        var override = BinDirectoryOverride(
             configuredDirectory: FilePath(note["instead_of"]?.string ?? ""), replacementDirectory: FilePath(directory))
+        override.intermediateDirectories = (note["also_instead_of"]?.array ?? []).map { FilePath($0.string ?? "") }
+        return override
     }
 
     /// Writes the override file, so that the binaries in `directory` are used instead of those in `current`. This call
@@ -39,35 +43,47 @@ package struct BinDirectoryOverride: Sendable, Hashable {
         throws(FileError)
     {
         // After a second upgrade, the configuration might still point to the binaries from before the first one.
-        let last = read(forDataDirectory: dataDirectory)
-        let configured = last?.replacementDirectory == current ? last?.configuredDirectory ?? current : current
-        try AtomicFile.write(
-            filePath(forDataDirectory: dataDirectory),
-            BinDirectoryOverride(configuredDirectory: configured, replacementDirectory: directory).fileContents,
-            mode: 0o644)
+        var override = BinDirectoryOverride(configuredDirectory: current, replacementDirectory: directory)
+        if let last = read(forDataDirectory: dataDirectory) {
+            if last.replacementDirectory == directory, last.intermediateDirectories.contains(current) { return }
+            if last.replacementDirectory == current {
+                override.configuredDirectory = last.configuredDirectory
+                override.intermediateDirectories = last.intermediateDirectories + [current]
+            }
+        }
+        try AtomicFile.write(filePath(forDataDirectory: dataDirectory), override.fileContents, mode: 0o644)
     }
 
     var fileContents: String {
-        """
-        # Written by a major upgrade. If postgresql.bin_dir is still set to the old directory ("instead_of"),
-        # the agent uses the new directory ("bin_dir").
-        # You can delete this file after you have set postgresql.bin_dir to the new directory.
-        instead_of: \(JSON.string(configuredDirectory.string).text())
-        bin_dir: \(JSON.string(replacementDirectory.string).text())
+        let intermediate = JSON.array(intermediateDirectories.map { .string($0.string) }).text()
+        return """
+            # Written by a major upgrade. If postgresql.bin_dir is still set to the old directory ("instead_of"),
+            # the agent uses the new directory ("bin_dir").
+            # You can delete this file after you have set postgresql.bin_dir to the new directory.
+            instead_of: \(JSON.string(configuredDirectory.string).text())
+            bin_dir: \(JSON.string(replacementDirectory.string).text())
 
-        """
+            """ + (intermediateDirectories.isEmpty ? "" : "also_instead_of: \(intermediate)\n")
     }
 }
 
 extension LocalConfiguration {
-    /// Applies the `bin_dir` override, if any. This call blocks on disk I/O. patronictl passes `warns: false`, because
+    /// Applies `match_data_version`, and then the `bin_dir` override, if any. This call blocks on disk I/O. patronictl passes `warns: false`, because
     /// it runs no PostgreSQL binaries.
     mutating func applyBinDirectoryOverride(warns: Bool) {
         func normalized(_ text: String) -> FilePath { text.isEmpty ? "" : PathResolutionContext.current.absolute(text) }
-        guard let data = values.value(at: ["postgresql", "data_dir"])?.string.map(normalized),
-            let note = BinDirectoryOverride.read(forDataDirectory: data),
-            normalized(note.configuredDirectory.string)
-                == normalized(values.value(at: ["postgresql", "bin_dir"])?.string ?? "")
+        guard let data = values.value(at: ["postgresql", "data_dir"])?.string.map(normalized) else { return }
+        var directory = normalized(values.value(at: ["postgresql", "bin_dir"])?.string ?? "")
+        if SettingsReader(values).flag("postgresql.match_data_version"),
+            let matching = DataDirectoryVersion.binDirectory(like: directory, for: data)
+        {
+            directory = matching
+            values.set(.string(matching.string), at: ["postgresql", "bin_dir"])
+        }
+        guard let note = BinDirectoryOverride.read(forDataDirectory: data),
+            ([note.configuredDirectory] + note.intermediateDirectories).contains(where: {
+                normalized($0.string) == directory
+            })
         else { return }
         values.set(.string(note.replacementDirectory.string), at: ["postgresql", "bin_dir"])
         if !warns { return }

@@ -13,6 +13,13 @@ extension Schema {
             "backup.passphrase", .text, env: "BACKUP_PASSPHRASE",
             help: "Encrypts the backup repository. It must be the same on all members, and cannot be changed later."),
         Setting(
+            "backup.manage_stanza", .boolean, default: false, env: "BACKUP_MANAGE_STANZA",
+            help: """
+                With your own pgBackRest configuration, let the leader create a missing stanza, connect with the \
+                agent's credentials, and apply backup.keep_days to the first repository. The Helm chart sets this.
+                """
+        ),
+        Setting(
             "backup.work_dir", .text, env: "BACKUP_WORK_DIR",
             help: """
                 Directory for pgBackRest's configuration and lock files. Defaults to the path of the data directory \

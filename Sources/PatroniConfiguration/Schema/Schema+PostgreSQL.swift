@@ -68,6 +68,13 @@ extension Schema {
             "postgresql.bin_dir", .text, default: "", .agentRestart, env: "POSTGRESQL_BIN_DIR",
             help: "Directory that contains the PostgreSQL binaries. If empty, they are looked up in PATH."),
         Setting(
+            "postgresql.match_data_version", .boolean, default: false, env: "POSTGRESQL_MATCH_DATA_VERSION",
+            help: """
+                Replace the version in bin_dir, as in /usr/lib/postgresql/17/bin, with that of the data directory, if \
+                those binaries are installed. The container image sets this.
+                """
+        ),
+        Setting(
             "postgresql.pgpass", .text, default: "~/pgpass", .agentRestart, env: "POSTGRESQL_PGPASS",
             help: "Path of the password file that the agent writes for connections to other members."),
         Setting(

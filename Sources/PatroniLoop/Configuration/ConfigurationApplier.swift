@@ -74,6 +74,11 @@ final class ConfigurationApplier {
         host.notifyServiceManager(of: .running)
     }
 
+    /// Selects the binaries for a new data directory, if `postgresql.match_data_version` is set.
+    func reloadForNewData(isolation: isolated any Actor = #isolation) async {
+        if config.local.postgres.matchesDataVersion { await reload() }
+    }
+
     /// Passes on whether this member is the standby leader, which is the only role that PostgreSQL does not report.
     func applyRole() async {
         guard isStandbyLeader != (ruleState.role == .standbyLeader) else { return }

@@ -43,16 +43,18 @@ final class DataProvisioner {
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
-    func bootstrap() async throws(JobFailure) {
+    func bootstrap(isolation: isolated any Actor = #isolation) async throws(JobFailure) {
         guard let section = config.local.bootstrap else {
             throw JobFailure("the local configuration has no \"bootstrap\" section")
         }
         try await bootstrapper.bootstrap(section)
+        await upgradeFiles.switchBinariesForNewData()
     }
 
-    func bootstrapStandbyLeader() async throws(JobFailure) {
+    func bootstrapStandbyLeader(isolation: isolated any Actor = #isolation) async throws(JobFailure) {
         let remote = try settings.requireRemoteSource()
         try await bootstrapper.clone(from: remote)
+        await upgradeFiles.switchBinariesForNewData()
         try await postmaster.start(.standby(.remote(remote)), timeout: config.local.postgres.startTimeout)
     }
 
@@ -65,6 +67,7 @@ final class DataProvisioner {
             let member = try cluster.requireMember(name)
             try await bootstrapper.clone(from: member)
         }
+        await upgradeFiles.switchBinariesForNewData()
     }
 
     /// Replaces the data by using the configured replica creation methods.
@@ -80,6 +83,7 @@ final class DataProvisioner {
         try await discardData(beforeCloningFrom: .leader(leader.name))
         try await upgradeFiles.switchBinariesIfUpgraded()
         try await bootstrapper.cloneByBaseBackup(of: leader)
+        await upgradeFiles.switchBinariesForNewData()
     }
 
     /// Deletes the data of a stopped server, and takes a base backup. The caller has verified that the data is expendable.
@@ -88,6 +92,7 @@ final class DataProvisioner {
         try await bootstrapper.removeDataDirectory()
         try await upgradeFiles.switchBinariesIfUpgraded()
         try await bootstrapper.cloneByBaseBackup(of: leader)
+        await upgradeFiles.switchBinariesForNewData()
     }
 
     /// Stops PostgreSQL and invalidates the data directory, after verifying that the clone source is available. A server

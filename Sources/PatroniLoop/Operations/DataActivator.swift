@@ -35,7 +35,7 @@ final class DataActivator<Plan: ReplacementPlan> {
         try await replacer.activateStagedData()
         stateFiles.invalidate()
         // The reload switches to the binaries of the new version.
-        if Plan.kind == .upgrade { await applier.reload() }
+        if Plan.kind == .upgrade { await applier.reload() } else { await applier.reloadForNewData() }
         guard let state = try? await plans.readCluster() else { return }
         await plans.publishActivation(in: state)
         // The listed standbys have the previous data, so commits must not wait for them. If this write fails, they

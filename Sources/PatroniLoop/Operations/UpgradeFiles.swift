@@ -39,6 +39,9 @@ final class UpgradeFiles {
         await applier.reload()
     }
 
+    /// Call this method after a clone or a bootstrap, because the new data can have any version.
+    func switchBinariesForNewData(isolation: isolated any Actor = #isolation) async { await applier.reloadForNewData() }
+
     /// Whether a replica has caught up with the upgraded cluster. The replica is contacted, because its member key
     /// remains in the DCS for a while after it has failed.
     func isUpgradedReplicaRunning(in state: Cluster) async -> Bool {

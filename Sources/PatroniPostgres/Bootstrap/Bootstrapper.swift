@@ -72,7 +72,7 @@ struct Bootstrapper {
         }
         let isRecovered = try await runBootstrapMethod(
             Bootstrap(server: try await instance.server(), settings: settings, binaries: instance.binaries))
-        instance.invalidateVersion()
+        await instance.adoptNewDataDirectory()
         let server = try await instance.server()
         let bootstrap = Bootstrap(
             server: server, settings: settings, binaries: instance.binaries, hasMethodCompletedRecovery: isRecovered)
@@ -199,7 +199,7 @@ struct Bootstrapper {
             try await ScriptStartedServer.find(in: instance.settings.dataDirectory, binaries: instance.binaries)?
                 .shutDown()
         } catch { throw JobFailure(error.description) }
-        instance.invalidateVersion()
+        await instance.adoptNewDataDirectory()
         writer.forgetWrittenRecoverySettings()
         try await discardRecoveryTarget()
         let directory = instance.settings.dataDirectory

@@ -3,6 +3,7 @@
 // functions perform blocking I/O.
 
 import Glibc
+import PatroniConfiguration
 import PatroniPlatform
 import SystemPackage
 

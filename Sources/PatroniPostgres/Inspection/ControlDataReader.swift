@@ -181,14 +181,3 @@ extension ControlData {
         backupStart = lines["Backup start location"].flatMap { LSN($0) }.flatMap { $0 == .zero ? nil : $0 }
     }
 }
-
-/// Reads the PostgreSQL version of a data directory.
-package enum DataDirectoryVersion {
-    /// Returns the major version, such as 15, or nil if `PG_VERSION` is missing or invalid (HA-319, HA-390). This call
-    /// blocks.
-    package static func read(_ dataDirectory: FilePath) -> Int? {
-        guard let text = try? FileReading.text(dataDirectory.appending("PG_VERSION"), limit: 64) else { return nil }
-        // Before PostgreSQL 10, the major version had two parts, as in 9.6.
-        return Int(text.trimmed.prefix { $0 != "." })
-    }
-}

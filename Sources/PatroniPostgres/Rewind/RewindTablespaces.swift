@@ -1,6 +1,7 @@
 // Keeps pg_rewind away from the other files in a tablespace's location. All synchronous members block.
 
 import Glibc
+import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage

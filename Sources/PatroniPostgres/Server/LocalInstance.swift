@@ -117,6 +117,14 @@ package final class LocalInstance {
         version = major * 10000
     }
 
+    /// Adapts to data that a clone or a bootstrap has created. The binaries apply until the configuration is reloaded.
+    func adoptNewDataDirectory() async {
+        invalidateVersion()
+        guard settings.matchesDataVersion else { return }
+        let (current, data) = (binaries.binDirectory, settings.dataDirectory)
+        binaries.binDirectory = await offPool { DataDirectoryVersion.binDirectory(like: current, for: data) } ?? current
+    }
+
     /// Discards the cached PostgreSQL version. Call this method after the data directory has been created, replaced or
     /// removed.
     package func invalidateVersion() { version = nil }
