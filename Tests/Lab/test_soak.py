@@ -44,6 +44,17 @@ class PlanTests(unittest.TestCase):
                 Plan.draw(seed, 3).save(path)
                 self.assertEqual(Plan.load(path), Plan.draw(seed, 3))
 
+    def test_kubernetes_gets_the_same_schedule_with_the_names_of_pods(self):
+        path = Path(self.enterContext(tempfile.TemporaryDirectory())) / 'plan.json'
+        for seed in range(20):
+            plan = Plan.draw(seed, 3, dcs='kubernetes')
+            self.assertEqual(plan.episodes, Plan.draw(seed, 3).episodes)
+            names = [member.name for member in plan.setup.members]
+            for member in plan.setup.members:
+                self.assertIn(member.tags.get('replicatefrom', member.name), names)
+            plan.save(path)
+            self.assertEqual(Plan.load(path), plan)
+
     def test_a_typo_in_a_plan_is_named(self):
         path = Path(self.enterContext(tempfile.TemporaryDirectory())) / 'plan.json'
         Plan.draw(1, 3).save(path)
@@ -56,6 +67,8 @@ class PlanTests(unittest.TestCase):
             ('"seed": 1,', '', 'lacks the field "seed"'),
             ('"ttl"', '"tll"', 'ttl must be an integer'),
             ('"etcd3"', '"etcd"', 'requires the DCS etcd3'),
+            ('"etcd3"', '"kubernetes"', 'must have the names chaos-0, chaos-1'),
+            ('"ConfigMaps"', '"Secrets"', 'kubernetes_objects must be'),
             ('"tested"', '"patorni"', 'program must be'),
             ('"has_backups": false', '"has_backups": "false"', 'has_backups must be true or false'),
             ('"name": "pg3"', '"name": "pg1"', 'different names'),

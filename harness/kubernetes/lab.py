@@ -214,7 +214,7 @@ class Lab:
         name = 'apiserver-%d' % (i + 1)
         pki = lambda f: self.p('pki', f)  # noqa: E731
         argv = [self.s['kube_apiserver'],
-                '--etcd-servers=http://127.0.0.1:%d' % self.s['etcd_port'],
+                '--etcd-servers=' + (self.s.get('etcd_servers') or 'http://127.0.0.1:%d' % self.s['etcd_port']),
                 '--bind-address=' + srv['bind'], '--secure-port=%d' % srv['port'],
                 '--tls-cert-file=' + pki('apiserver.crt'), '--tls-private-key-file=' + pki('apiserver.key'),
                 '--client-ca-file=' + pki('ca.crt'), '--cert-dir=' + self.p('pki'),
@@ -254,6 +254,9 @@ class Lab:
         every = ('create', 'get', 'list', 'patch', 'update', 'watch', 'delete', 'deletecollection')
         rules = [rule('configmaps', *every), rule('endpoints', *every),
                  rule('pods', 'get', 'list', 'patch', 'update', 'watch'), rule('services', 'create')]
+        if s.get('leases'):
+            rules += [dict(rule('leases', 'create', 'get', 'list', 'patch', 'watch'), apiGroups=['coordination.k8s.io']),
+                      dict(rule('endpointslices', 'create', 'get', 'patch'), apiGroups=['discovery.k8s.io'])]
         self.create(rbac + 'namespaces/%s/roles' % ns, {'metadata': {'name': sa}, 'rules': rules})
         subject = {'kind': 'ServiceAccount', 'name': sa, 'namespace': ns}
         self.create(rbac + 'namespaces/%s/rolebindings' % ns, {
@@ -395,7 +398,8 @@ def cmd_up(lab, a):
     pods = [{'name': '%s-%d' % (a.cluster, i), 'ip': '10.77.0.%d' % (11 + i)} for i in range(a.members)]
     s = lab.s = {'kube_apiserver': kas, 'etcd': etcd, 'netns': None, 'namespace': a.namespace, 'cluster': a.cluster,
                  'members': pods, 'procs': {}, 'manifest': not a.no_manifest,
-                 'ep_access': not a.no_ep_access, 'sa_dir': not a.no_sa_dir, 'apiserver_args': a.apiserver_arg or []}
+                 'ep_access': not a.no_ep_access, 'sa_dir': not a.no_sa_dir, 'apiserver_args': a.apiserver_arg or [],
+                 'etcd_servers': a.etcd_servers, 'leases': a.leases}
     if a.netns:
         s['netns'] = a.netns
         sh('ip', 'netns', 'add', a.netns)
@@ -413,16 +417,17 @@ def cmd_up(lab, a):
         # As with many real clusters the certificate names the service, not the single apiservers.
         node_sans = ['IP:' + x['advertise'] for x in s['servers']] if a.node_ip_in_cert else []
     else:
-        ips = ['127.0.0.%d' % (i + 1) for i in range(n)]
+        ips = [a.address] + ['127.0.0.%d' % (i + 1) for i in range(1, n)]
         s['etcd_port'], s['etcd_peer_port'] = free_port(['127.0.0.1']), free_port(['127.0.0.1'])
         port = a.port or free_port(ips)
         s['servers'] = [{'bind': ip, 'port': port, 'advertise': '10.77.0.%d' % (i + 1)} for i, ip in enumerate(ips)]
-        s['service'] = ['127.0.0.1', port]
+        s['service'] = [a.address, port]
         node_sans = ['IP:' + ip for ip in ips]
     lab.save()
     lab.make_certs(['DNS:kubernetes', 'DNS:kubernetes.default', 'DNS:kubernetes.default.svc',
                     'DNS:kubernetes.default.svc.cluster.local', 'IP:' + VIP] + node_sans)
-    lab.start_etcd()
+    if not a.etcd_servers:
+        lab.start_etcd()
     for i in range(n):
         lab.start_apiserver(i)
     if a.netns:
@@ -581,11 +586,14 @@ def main():
     p.add_argument('--netns', metavar='NAME', help='put everything into a new network namespace of this name, with '
                    'addresses as in a real cluster (needed for bypass_api_service)')
     p.add_argument('--port', type=int, help='apiserver port (without --netns; default: any free one)')
+    p.add_argument('--address', default='127.0.0.1', help='address of the first apiserver (without --netns)')
+    p.add_argument('--etcd-servers', metavar='URLS', help='use this etcd cluster instead of starting one')
     p.add_argument('--members', type=int, default=3)
     p.add_argument('--namespace', default='patroni-lab')
     p.add_argument('--cluster', default='patronidemo', help='scope; also the name of the ServiceAccount')
     p.add_argument('--no-manifest', action='store_true', help='only pods: no services, no endpoints made in advance')
     p.add_argument('--no-ep-access', action='store_true', help='no right to read the endpoint default/kubernetes')
+    p.add_argument('--leases', action='store_true', help='grant the permissions for leader_object: lease')
     p.add_argument('--node-ip-in-cert', action='store_true', help='--netns: certificates name the apiserver addresses')
     p.add_argument('--no-sa-dir', action='store_true', help='leave %s alone' % SA_DIR)
     p.add_argument('--apiserver-arg', action='append', help='more flags for kube-apiserver (repeat)')

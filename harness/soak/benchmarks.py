@@ -11,6 +11,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from lab import Failed
+from lab.kubernetes import pod_names
 from lab.network import Impairment
 from lab.wait import wait_until
 
@@ -189,9 +190,7 @@ def measure(options: argparse.Namespace, programs: Programs, directory: Path) ->
         **({'sealed_failover_silence': options.silence} if options.silence else {}),
     }
     # On Kubernetes, a member must have the name of its pod.
-    setup = Setup(
-        tuple(MemberSetup(f'{SCOPE}-{number}') for number in range(3)), settings, options.dcs, int(options.dcs == 'etcd3')
-    )
+    setup = Setup(tuple(map(MemberSetup, pod_names(3))), settings, options.dcs, int(options.dcs != 'embedded'))
     outcome = Outcome(options.seed, str(setup))
     with running(setup, programs, options.seed, directory, interval=0.03, writers=options.writers) as run:
         try:

@@ -9,7 +9,7 @@ import time
 from collections.abc import Generator, Iterable, Iterator, Sequence
 from pathlib import Path
 
-from lab import ROOT
+from lab import ROOT, kubernetes
 
 from .outcome import PASSED, Outcome
 from .plan import Plan
@@ -52,6 +52,8 @@ def run_plans(
 
     def commands() -> Iterator[tuple[Path, Sequence[object]]]:
         for directory, plan in plans:
+            if plan.setup.dcs == 'kubernetes':
+                kubernetes.install()
             directory.mkdir(parents=True)
             plan.save(directory / 'plan.json')
             yield directory, ['worker', directory, *programs.arguments]

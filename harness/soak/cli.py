@@ -25,7 +25,7 @@ from .actions import ACTIONS
 from .campaign import describe, run_plans, run_processes
 from .cluster import check_requirements
 from .outcome import FAILED, HARNESS_ERROR, Outcome
-from .plan import Plan
+from .plan import DCS_TYPES, Plan
 from .programs import Programs
 from .reduction import reduce
 from .worker import work
@@ -68,7 +68,7 @@ def _run(options: argparse.Namespace) -> int:
         for seed in options.seeds or itertools.count(random.randrange(10**6, 10**9)):
             if not options.seeds and sum(outcome.seconds for outcome in outcomes) > options.hours * 3600:
                 return
-            if not (plan := Plan.draw(seed, options.episodes, options.only)).episodes:
+            if not (plan := Plan.draw(seed, options.episodes, options.only, options.dcs)).episodes:
                 print(f'Seed {seed}: its setup allows none of the selected actions')
                 continue
             yield output / str(seed), plan
@@ -223,6 +223,7 @@ def _parser() -> argparse.ArgumentParser:
     run.add_argument(
         '--hours', type=_hours, default=1, help='without --seeds, start no run after this many cluster hours (default: 1)'
     )
+    run.add_argument('--dcs', choices=DCS_TYPES, default='etcd3', help='the DCS (default: etcd3)')
     run.add_argument('--episodes', type=_positive, default=6, help='episodes per seed (default: 6)')
     run.add_argument('--only', type=_some_of(ACTIONS), default=(), metavar='ACTIONS', help='some of: ' + ', '.join(ACTIONS))
     replay = command('replay', _replay, 'run a saved plan')

@@ -8,17 +8,18 @@ import os
 import shlex
 import shutil
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from lab import ROOT, Failed, kubernetes
+from lab import ROOT, Failed
 from lab.network import VirtualNetwork, call_libc
 from lab.sandbox import Sandbox
 
+from .api_server import APIServerHost
 from .cluster_setup import TESTED, Setup
 from .dcs import EtcdCluster
-from .host import cgroup_root
+from .host import Host, cgroup_root
 from .node import Node
 from .programs import Programs
 
@@ -60,11 +61,18 @@ class Cluster:
             (self.dir / name).mkdir()
         for path in ('/dev/shm', self.dir / 'volatile'):
             subprocess.check_call(['mount', '-t', 'tmpfs', 'tmpfs', path])
-        self.network = VirtualNetwork(len(setup.members) + setup.etcd_members, seed)
+        hosts = len(setup.members) + setup.etcd_members
+        self.network = VirtualNetwork(hosts + (setup.dcs == 'kubernetes'), seed)
         cleanup.callback(self.network.close)
         self._stage(programs)
-        self.etcd = EtcdCluster(self.network.addresses[len(setup.members) + 1 :], self.sandbox, self.network)
-        for host in self.etcd.hosts:
+        self.etcd = EtcdCluster(self.network.addresses[len(setup.members) + 1 : hosts + 1], self.sandbox, self.network)
+        self.dcs_hosts: list[Host] = [*self.etcd.hosts]
+        self.api_server: APIServerHost | None = None
+        if setup.dcs == 'kubernetes':
+            address = self.network.addresses[-1]
+            self.api_server = APIServerHost(address, self.sandbox, self.network, self.etcd, setup.kubernetes_objects)
+            self.dcs_hosts.append(self.api_server)
+        for host in self.dcs_hosts:
             cleanup.callback(host.remove)
         self.nodes: list[Node] = []
         for index in range(len(setup.members)):
@@ -72,7 +80,7 @@ class Cluster:
             for step in (node.remove, node.disk.thaw, node.log_disk.thaw):
                 cleanup.callback(step)
         self._environment = self.sandbox.minimal_environment
-        shared = {'scope': SCOPE, **self._start_dcs(cleanup)}
+        shared = {'scope': SCOPE, **self._start_dcs()}
         (self.dir / 'patronictl.yml').write_text(json.dumps(shared))
         newest = programs.newest_postgres if setup.uses_newest_postgres else None
         for node in self.nodes:
@@ -88,20 +96,30 @@ class Cluster:
                     [ROOT / 'scripts/stage-binaries', target, 'postgres'], env=os.environ | {'BUILD': str(source)}
                 )
 
-    def _start_dcs(self, cleanup: contextlib.ExitStack) -> dict[str, Any]:
+    def _start_dcs(self) -> dict[str, Any]:
         """Start the DCS and return its section of the configuration."""
         if self.setup.dcs == 'embedded':
             return {'embedded': {'path': f'{self.dir}/store.db'}}
-        if self.setup.dcs == 'etcd3':
-            self.etcd.start()
+        self.etcd.start()
+        if not self.api_server:
             return self.etcd.section
-        server = kubernetes.APIServer(self.dir, '--apiserver-arg=--bind-address=0.0.0.0')
-        cleanup.callback(server.stop, keep=False)
+        self.api_server.install(len(self.nodes))
         for node in self.nodes:
-            (node.dir / 'kubeconfig').write_text(server.kubeconfig(node.name, VirtualNetwork.SERVICE))
+            (node.dir / 'kubeconfig').write_text(self.api_server.server.kubeconfig(node.name))
             node.environment['KUBECONFIG'] = f'{node.dir}/kubeconfig'
         self._environment = self._environment | {'KUBECONFIG': self.nodes[0].environment['KUBECONFIG']}
-        return {'kubernetes': kubernetes.SETTINGS}
+        return self.api_server.section
+
+    @contextlib.contextmanager
+    def dcs_down(self, hosts: Sequence[Host]) -> Iterator[None]:
+        """Kill DCS hosts and restart them at the end. The outage includes the startup of the API server, which is slow."""
+        with contextlib.ExitStack() as stack:
+            for host in hosts:
+                stack.enter_context(host.kept_down)
+                host.kill()
+            yield
+        if self.api_server:
+            self.api_server.wait_until_ready()
 
     def node(self, name: str) -> Node:
         return next(node for node in self.nodes if node.name == name)
@@ -115,8 +133,13 @@ class Cluster:
     def replicas(self) -> list[Node]:
         return [node for node in self.nodes if not node.is_primary]
 
+    def read_text(self, name: str) -> str | None:
+        """Return the value of a key, which is empty if the key is missing, or None if the DCS cannot be read."""
+        return self.api_server.read_text(SCOPE, name) if self.api_server else self.etcd.read_text(f'/service/{SCOPE}/{name}')
+
     def read_key(self, name: str) -> dict[str, Any] | None:
-        return self.etcd.read(f'/service/{SCOPE}/{name}') if self.etcd.hosts else None
+        text = self.read_text(name)
+        return None if text is None else json.loads(text or '{}')
 
     def control(self, arguments: Sequence[object], answer: str = '') -> Result:
         """Run the tested patronictl on the operator's host, and log its output. With `answer`, it runs on a terminal."""

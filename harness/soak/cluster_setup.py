@@ -6,8 +6,12 @@ import random
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from lab.kubernetes import pod_names
+
 # The software that a member runs: the build under test, the previous release, or Patroni.
 TESTED, PREVIOUS, PATRONI = 'tested', 'previous', 'patroni'
+# The Kubernetes objects that hold the cluster's state. With a Lease, all keys except the leader lock are in Endpoints.
+KUBERNETES_OBJECTS = CONFIGMAPS, ENDPOINTS, LEASE = 'ConfigMaps', 'Endpoints', 'Lease'
 
 
 @dataclass(frozen=True)
@@ -33,6 +37,7 @@ class Setup:
     has_linked_wal: bool = False
     has_backups: bool = False
     standby_delay: str = '30s'
+    kubernetes_objects: str = CONFIGMAPS
 
     @property
     def ttl(self) -> int:
@@ -72,7 +77,22 @@ class Setup:
             )
             for member in self.members
         )
-        return replace(self, members=members, settings=settings, has_backups=False)
+        objects = ENDPOINTS if self.kubernetes_objects == LEASE else self.kubernetes_objects
+        return replace(self, members=members, settings=settings, has_backups=False, kubernetes_objects=objects)
+
+    def on_kubernetes(self, objects: str) -> Setup:
+        """Return the setup in which every member has the name of its pod. Patroni does not support a Lease."""
+        objects = ENDPOINTS if objects == LEASE and self.is_mixed else objects
+        names = dict(zip((member.name for member in self.members), pod_names(len(self.members)), strict=True))
+        members = tuple(
+            replace(
+                member,
+                name=names[member.name],
+                tags={tag: names[str(value)] if tag == 'replicatefrom' else value for tag, value in member.tags.items()},
+            )
+            for member in self.members
+        )
+        return replace(self, members=members, dcs='kubernetes', kubernetes_objects=objects)
 
     def __str__(self) -> str:
         members = [
@@ -88,6 +108,7 @@ class Setup:
             for member in self.members
         ]
         features = {
+            f'Kubernetes {self.kubernetes_objects}': self.dcs == 'kubernetes',
             'newest PostgreSQL': self.uses_newest_postgres,
             'slots': self.uses_slots,
             'consumer': self.has_consumer,

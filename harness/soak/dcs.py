@@ -9,6 +9,7 @@ import shutil
 import subprocess
 import threading
 from collections.abc import Sequence
+from pathlib import Path
 from typing import Any
 
 from lab import Failed
@@ -16,7 +17,7 @@ from lab.etcd import Etcd
 from lab.network import VirtualNetwork
 from lab.rest import http
 from lab.sandbox import Sandbox
-from lab.wait import poll
+from lab.wait import poll, wait_until
 
 from .host import Host
 
@@ -50,6 +51,7 @@ class EtcdCluster:
     def __init__(self, addresses: Sequence[str], sandbox: Sandbox, network: VirtualNetwork) -> None:
         self.hosts = [EtcdHost(f'etcd{number}', address, sandbox, network) for number, address in enumerate(addresses, 1)]
         self._sandbox, self._backup, self._restores, self._lock = sandbox, sandbox.dir / 'volatile/etcd.db', 0, threading.Lock()
+        self._baseline: Path | None = None
         for host in self.hosts:
             host.server.initial_cluster = ','.join(f'{other.name}={other.server.peer_url}' for other in self.hosts)
 
@@ -93,8 +95,14 @@ class EtcdCluster:
         with self._lock:
             return self._etcdctl('--endpoints', self.hosts[0].server.url, 'snapshot', 'save', self._backup)
 
+    def save_baseline(self) -> None:
+        """Keep the current data in every restore that is otherwise empty."""
+        wait_until('etcd has a backup', self.back_up, 120)
+        self._baseline = self._backup.rename(self._backup.with_name('baseline.db'))
+
     def restore(self, is_empty: bool) -> None:
         """Replace all members with new ones that have the data of the last backup, or no data."""
+        snapshot = self._baseline if is_empty else self._backup
         with self._lock, contextlib.ExitStack() as stack:
             self._restores += 1
             token = f'--initial-cluster-token=restore{self._restores}'
@@ -105,10 +113,10 @@ class EtcdCluster:
                 server = host.server
                 server.options = (*OPTIONS, token)
                 shutil.rmtree(server.data_dir, ignore_errors=True)
-                if not is_empty and not self._etcdctl(
+                if snapshot and not self._etcdctl(
                     'snapshot',
                     'restore',
-                    self._backup,
+                    snapshot,
                     token,
                     f'--name={server.name}',
                     f'--data-dir={server.data_dir}',

@@ -57,6 +57,8 @@ class Host:
         self.name, self.address, self.network, self.sandbox = name, address, network, sandbox
         self._cgroup, self._subgroups = cgroup_root() / f'{sandbox.dir.name}-{address}', itertools.count()
         self._cgroup.mkdir()
+        # A command with this prefix runs in the host's cgroup.
+        self._enter = ['sh', '-c', 'echo $$ > "$0" && exec "$@"', str(self._cgroup / 'cgroup.procs')]
         # A separate process removes the cgroup when its input ends, so a killed harness leaves no frozen process behind.
         script = (
             'trap "" INT HUP TERM; read -r _; echo 1 > cgroup.kill; while grep -q "populated 1" cgroup.events; do sleep 0.1; done'
@@ -80,11 +82,12 @@ class Host:
         self, log: Path, command: Sequence[object], environment: Mapping[str, str], binds: Sequence[tuple[Path, Path]] = ()
     ) -> Process:
         """Start a process on the host as the unprivileged user. `binds` are mounts that only this process tree has."""
-        enter = ['sh', '-c', 'echo $$ > "$0" && exec "$@"', self._cgroup / 'cgroup.procs']
         script = ''.join(f'{shlex.join(["mount", "--bind", str(source), str(target)])} && ' for source, target in binds)
         mount = ['unshare', '--mount', 'sh', '-c', script + 'exec "$@"', 'sh'] if binds else []
         with self.network.inside(self.address):
-            return self.sandbox.spawn(log, *enter, *mount, *self.sandbox.as_user, *command, env=environment, switch_user=False)
+            return self.sandbox.spawn(
+                log, *self._enter, *mount, *self.sandbox.as_user, *command, env=environment, switch_user=False
+            )
 
     def processes(self, pattern: str = '') -> list[int]:
         """Return the processes whose command line matches `pattern`."""

@@ -8,11 +8,14 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from lab import Failed
+from lab.kubernetes import pod_names
 
 from .actions import ACTIONS
-from .cluster_setup import PATRONI, PREVIOUS, TESTED, Setup, draw_setup
+from .cluster_setup import KUBERNETES_OBJECTS, PATRONI, PREVIOUS, TESTED, Setup, draw_setup
 from .decoding import decode
 from .schedule import PRIMARY, REPLICA, TRIGGER, Episode, draw_schedule
+
+DCS_TYPES = ('etcd3', 'kubernetes')
 
 
 @dataclass(frozen=True)
@@ -22,9 +25,11 @@ class Plan:
     episodes: list[Episode]
 
     @staticmethod
-    def draw(seed: int, episodes: int, only: Collection[str] = ()) -> Plan:
+    def draw(seed: int, episodes: int, only: Collection[str] = (), dcs: str = 'etcd3') -> Plan:
         """The plan depends only on the arguments, and not on the programs that run it."""
         setup = draw_setup(seed)
+        if dcs == 'kubernetes':
+            setup = setup.on_kubernetes(KUBERNETES_OBJECTS[seed % len(KUBERNETES_OBJECTS)])
         return Plan(seed, setup, draw_schedule(seed, setup, episodes, only))
 
     @staticmethod
@@ -44,8 +49,12 @@ class Plan:
             raise ValueError('the setup requires 2 to 5 members with different names')
         if any(member.program not in (TESTED, PREVIOUS, PATRONI) for member in setup.members):
             raise ValueError(f"a member's program must be {TESTED}, {PREVIOUS} or {PATRONI}")
-        if setup.dcs != 'etcd3' or not setup.etcd_members:
-            raise ValueError('the setup requires the DCS etcd3 with at least one member')
+        if setup.dcs not in DCS_TYPES or not setup.etcd_members:
+            raise ValueError('the setup requires the DCS etcd3 or kubernetes, and at least one etcd member')
+        if setup.dcs == 'kubernetes' and [member.name for member in setup.members] != (pods := pod_names(len(setup.members))):
+            raise ValueError(f'on Kubernetes, the members must have the names {", ".join(pods)}')
+        if setup.kubernetes_objects not in KUBERNETES_OBJECTS:
+            raise ValueError(f'kubernetes_objects must be one of {", ".join(KUBERNETES_OBJECTS)}')
         decode(int, setup.settings.get('ttl'), 'plan.setup.settings.ttl')
         for step in (step for steps in self.episodes for step in steps):
             if step.action not in ACTIONS:

@@ -80,4 +80,7 @@ def restore_dcs(context: Context) -> None:
         raise Skipped('a member has lost its data')
     is_empty = context.random.random() < 0.2 and not context.cluster.setup.is_mixed
     context.span.target, context.span.is_disruptive = 'empty' if is_empty else 'last backup', True
-    context.cluster.etcd.restore(is_empty)
+    # Kubernetes requires that no API server runs while its etcd is restored.
+    cluster = context.cluster
+    with cluster.dcs_down([cluster.api_server] if cluster.api_server else []):
+        cluster.etcd.restore(is_empty)

@@ -147,7 +147,7 @@ def stop_agent(context: Context) -> None:
             return
         context.span.outcome = f'exit status {status}'
         # If no replica has all WAL, the leader keeps its lock. An ordinary failover follows when the lock expires.
-        context.span.is_disruptive = context.cluster.etcd.read_text(f'/service/{SCOPE}/leader') in (None, node.name)
+        context.span.is_disruptive = context.cluster.read_text('leader') in (None, node.name)
         if status == 0 and not context.episode_includes('pause', 'restore-dcs', 'kill-agent'):
             context.require_effect(f'PostgreSQL still runs on {node.name}', lambda: not node.processes(POSTGRES), node)
         context.wait()

@@ -8,7 +8,6 @@ from collections.abc import Sequence
 from lab.processes import send_signal
 from lab.wait import poll
 
-from ..dcs import EtcdHost
 from ..host import Host
 from ..node import POSTGRES
 from .registry import FAULT, Context, Skipped, action
@@ -86,13 +85,13 @@ def partition(context: Context) -> None:
     """Separate a node from the DCS, from the other members, or from one of them."""
     node = context.affect(context.node)
     others = [other for other in context.cluster.nodes if other is not node]
-    groups: list[Sequence[Host]] = [context.cluster.etcd.hosts, others, [context.random.choice(others)]]
+    groups: list[Sequence[Host]] = [context.cluster.dcs_hosts, others, [context.random.choice(others)]]
     _separate(context, node, context.random.choice(groups))
 
 
 @action(FAULT, weight=0)
 def partition_from_dcs(context: Context) -> None:
-    _separate(context, context.affect(context.node), context.cluster.etcd.hosts)
+    _separate(context, context.affect(context.node), context.cluster.dcs_hosts)
 
 
 @action(FAULT, weight=0)
@@ -107,8 +106,8 @@ def _separate(context: Context, node: Host, hosts: Sequence[Host]) -> None:
         context.wait()
 
 
-def _etcd_hosts(context: Context) -> list[EtcdHost]:
-    hosts = context.cluster.etcd.hosts
+def _dcs_hosts(context: Context) -> list[Host]:
+    hosts = context.cluster.dcs_hosts
     chosen = context.random.sample(hosts, context.random.randint(1, len(hosts)))
     context.span.target = ', '.join(host.name for host in chosen)
     return chosen
@@ -116,19 +115,16 @@ def _etcd_hosts(context: Context) -> list[EtcdHost]:
 
 @action(FAULT)
 def kill_dcs(context: Context) -> None:
-    with contextlib.ExitStack() as stack:
-        for host in _etcd_hosts(context):
-            stack.enter_context(host.kept_down)
-            host.kill()
+    with context.cluster.dcs_down(_dcs_hosts(context)):
         context.wait()
 
 
 @action(FAULT)
 def freeze_dcs(context: Context) -> None:
-    """Freeze etcd members, or isolate them while they keep running."""
+    """Freeze etcd members or the API server, or isolate them while they keep running."""
     is_frozen = context.random.random() < 0.5
     with contextlib.ExitStack() as stack:
-        for host in _etcd_hosts(context):
+        for host in _dcs_hosts(context):
             stack.enter_context(host.frozen if is_frozen else host.isolated())
         context.wait()
 
