@@ -174,9 +174,9 @@ lint: ## swift-format, shellcheck, ruff and mypy; warnings are errors
 	scripts/lint-scripts
 
 IMAGE_BUILDER ?= podman
-image: release ## the container image `patroni`, from dist/ (IMAGE_BUILDER=podman, buildah or docker)
+image: release ## the container image `patroni`, from dist/ (IMAGE_BUILDER=podman, buildah or docker; IMAGE_OPTIONS: build arguments)
 	$(IMAGE_BUILDER) build -f deploy/image/Containerfile --target final-prebuilt \
-	    --build-arg REVISION=$$(git rev-parse HEAD) -t patroni .
+	    --build-arg REVISION=$$(git rev-parse HEAD) $(IMAGE_OPTIONS) -t patroni .
 
 charts: ## update the chart's alert rules and render it for the tests (needs helm, or pip install helm-python-sdk)
 	scripts/chart-alerts

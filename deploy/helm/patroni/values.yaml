@@ -2,7 +2,8 @@
 
 # The number of members.
 replicas: 3
-# The cluster's name, which is also used to name its Kubernetes objects. The default is the release name.
+# The cluster's name, which is also used to name its Kubernetes objects. The default is the release name. It can be a template, such
+# as '{{ .Release.Name }}-db', which keeps a subchart's objects apart from the application's.
 scope: ''
 
 image:
@@ -10,14 +11,33 @@ image:
   tag: latest
   pullPolicy: IfNotPresent
   pullSecrets: []
+# The major version of a new cluster, if the image has several. If empty, it is the image's default. An existing cluster keeps its
+# version until you run `patronictl upgrade`.
+postgresVersion: ''
+
+# The databases of your applications (docs/kubernetes-applications.md). They are created if they are missing, and never dropped.
+#   - name: shop
+#     owner: shop              # one of `roles`. The default is the superuser.
+#     extensions: [pg_trgm]
+databases: []
+# Roles that can log in. Each gets a Secret with its password and connection URIs. The chart also sets the password of a role that
+# already exists. Roles are never dropped, and memberships are never revoked.
+#   - name: shop
+#     database: shop           # the database in the URIs. The default is the first one that the role owns, or else the first one.
+#     memberOf: [pg_monitor]
+#     secretName: ''           # the default is SCOPE-role-NAME. It can be a template.
+#     existingSecret: ''       # a Secret with the password. It can be a template. If empty, a password is generated once.
+#     passwordKey: password    # the key in existingSecret
+roles: []
 
 # The dynamic configuration (Patroni's `bootstrap.dcs`), described in docs/configuration.md. Set PostgreSQL parameters and pg_hba
 # here, under `postgresql`. Changes are applied to the running cluster without restarting pods (see applyDcs).
+# A new cluster with three or more members has `synchronous_mode: quorum`, unless you set synchronous_mode here.
 dcs:
   # Without failsafe mode, an outage of the Kubernetes API server stops writes in every cluster.
   failsafe_mode: true
 # If true, a Job merges `dcs` into the running cluster's dynamic configuration whenever `dcs` or the image changes. The Job does not
-# change settings that are not in `dcs`, and never changes `standby_cluster` or `pause`.
+# change settings that are not in `dcs`, and never changes `standby_cluster` or `pause`. With backups, it always sets `backup`.
 applyDcs: true
 # Each member's local configuration (docs/configuration.md), such as log, tags, bootstrap, watchdog and callbacks. It overrides the
 # settings of the image and the chart. A change causes a rolling restart.
@@ -86,6 +106,12 @@ storage:
   # If empty, the default StorageClass is used.
   className: ''
   accessModes: [ReadWriteOnce]
+  # A separate volume for each member's WAL. It cannot be removed later.
+  wal:
+    enabled: false
+    size: 5Gi
+    # If empty, storage.className is used.
+    className: ''
 
 # WAL archiving and backups with pgBackRest. See docs/backups.md.
 backups:
@@ -101,10 +127,12 @@ backups:
   claimName: ''
   # An existing Secret with pgBackRest configuration files (*.conf), for the S3 keys and the encryption passphrase.
   existingSecret: ''
-  # The hours (UTC) in which a backup can start. A full backup is taken every fullEveryDays, and a differential one on the other days.
+  # A backup starts at the first of these hours (UTC), and is retried until it succeeds. A full backup is taken every fullEveryDays,
+  # and a differential one on the other days. `dcs.backup` overrides the schedule.
   hours: [1, 2, 3, 4]
   fullEveryDays: 7
-  # The number of full backups to keep, with their differential backups and WAL.
+  # The number of scheduled full backups to keep, with their differential backups and WAL. The recovery window is therefore at least
+  # (keepFull - 1) * fullEveryDays days. Additional full backups do not shorten it.
   keepFull: 2
   # The cluster's name in the repository. The default is NAMESPACE.SCOPE.
   stanza: ''
@@ -115,7 +143,8 @@ backups:
     time: ''
   # Other pgBackRest options, such as process-max and archive-push-queue-max.
   settings: {}
-  # The resources of the backup container. A CPU limit keeps backups from slowing down the primary.
+  # The resources of the container `backups`. Its requests reserve capacity in the pod, but scheduled backups run in the container
+  # `patroni`, under the limits in `resources`.
   resources:
     requests:
       cpu: 50m
@@ -124,7 +153,7 @@ backups:
 # The size of /dev/shm, which parallel queries use.
 sharedMemory: 256Mi
 
-# If true, OpenShift's restricted or restricted-v2 SCC assigns the user, the group and the seccomp profile.
+# If true, OpenShift's restricted or restricted-v2 SCC assigns the user and the group.
 openshift: false
 user: 999
 group: 999
@@ -180,10 +209,16 @@ service:
   port: 5432
   annotations: {}
 
-# Run PgBouncer in every pod, behind the Service SCOPE-pooler. It routes clients to the primary, and pauses them during a switchover.
+# Run PgBouncer behind the Service SCOPE-pooler. It routes clients to the primary, and pauses them during a switchover.
 # It uses transaction pooling, so use the other Services for session state (SET, LISTEN, advisory locks, prepared statements).
 pgbouncer:
   enabled: false
+  #   sidecar: PgBouncer runs in every member's pod. Replacing a pod closes the connections to its PgBouncer.
+  #   deployment: PgBouncer runs in `replicas` pods of its own, so client connections survive the replacement of a member's pod.
+  mode: sidecar
+  replicas: 2
+  # PgBouncer's image, as REPOSITORY:TAG. The default is `image`. Pin it, so that a new image for the members restarts no PgBouncer.
+  image: ''
   # Settings for pgbouncer.ini, which override the chart's (templates/_pgbouncer.tpl).
   settings: {}
   service:

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart c37e9bfc8f738cf4
+# Rendered by scripts/render-charts from chart 4dadfd29c2704c29
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -6,12 +6,12 @@
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: 'demo-dcs-811196a2'
+  name: 'demo-dcs-4adb6b0c'
   labels:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   backoffLimit: 10
   template:
@@ -19,7 +19,7 @@ spec:
       labels:
         app.kubernetes.io/name: patroni-dcs
       annotations:
-        patroni/dcs: "a5db52e8d65a1886"
+        patroni/dcs: "97645039497c917a"
     spec:
       restartPolicy: OnFailure
       serviceAccountName: "demo"
@@ -79,7 +79,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 stringData:
   chart.conf: |
     [global]
@@ -113,7 +113,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -130,7 +130,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -140,7 +140,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 rules:
 - apiGroups: ['']
   resources: ["configmaps"]
@@ -158,7 +158,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -178,7 +178,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   type: "ClusterIP"
   selector:
@@ -199,7 +199,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
   annotations:
     patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
 spec:
@@ -222,7 +222,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -249,7 +249,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
   annotations:
     patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
 type: Opaque
@@ -257,7 +257,14 @@ stringData:
   1-chart.yml: |
     bootstrap:
       dcs:
+        backup:
+          full_every_days: 7
+          hour: 1
+          interval_hours: 24
+          keep_days: 7
+          stanza: databases.demo
         failsafe_mode: true
+        synchronous_mode: quorum
     restapi:
       certfile: /etc/certificates/tls.crt
       keyfile: /etc/certificates/tls.key
@@ -281,15 +288,11 @@ stringData:
         archive_mode: 'on'
         archive_command: pgbackrest --stanza=databases.demo archive-push "%p"
         archive_timeout: 60s
-      recovery_conf:
-        restore_command: pgbackrest --stanza=databases.demo archive-get %f "%p"
-      create_replica_methods: [pgbackrest, basebackup]
-      pgbackrest:
-        command: env PGBACKREST_STANZA=databases.demo /usr/local/bin/patroni-backup replica
-        keep_data: true
+    backup:
+      manage_stanza: true
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
-  dcs.json: "{\"failsafe_mode\":true}"
+  dcs.json: "{\"backup\":{\"full_every_days\":7,\"hour\":1,\"interval_hours\":24,\"keep_days\":7,\"stanza\":\"databases.demo\"},\"failsafe_mode\":true}"
 ---
 # Source: patroni/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -300,7 +303,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   replicas: 3
   serviceName: "demo-members"
@@ -347,7 +350,15 @@ spec:
       - name: data-directory
         image: "patroni:latest"
         imagePullPolicy: "IfNotPresent"
-        command: [sh, -c, 'mkdir -p /home/postgres/pgdata/pgroot/data && chmod 0700 /home/postgres/pgdata/pgroot/data']
+        command:
+        - sh
+        - -ec
+        # It does not create the data directory, which is absent while a restore or an upgrade is replacing it.
+        - |
+          [ -e /usr/local/bin/apply-databases ] || { echo 'backups and storage.wal require an image for chart 3.3.0 or later'; exit 1; }
+          mkdir -p /home/postgres/pgdata/pgroot
+          [ ! -d /home/postgres/pgdata/pgroot/data ] || chmod 0700 /home/postgres/pgdata/pgroot/data
+        terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
@@ -482,22 +493,31 @@ spec:
           readOnlyRootFilesystem: true
           capabilities:
             drop: [ALL]
-        command:
-        - sh
-        - -c
-        # The first backup starts immediately. A failed backup is retried after ten minutes.
-        - |
-          trap exit TERM
-          while :; do
-              patroni-backup full inf & wait $!
-              case ' 1 2 3 4 ' in *" $(date -u +%-H) "*)
-                  { patroni-backup full 160 && patroni-backup diff 20; } & wait $!
-              esac
-              sleep 600 & wait $!
-          done
+        command: [sh, -c, 'trap exit TERM; sleep infinity & wait']
         env:
         - name: BACKUP_FROM
-          value: primary
+          value: agent
+        - name: PATRONICTL_CONFIG_FILE
+          value: /etc/patroni
+        - name: PATRONI_SCOPE
+          value: "demo"
+        - name: PATRONI_KUBERNETES_NAMESPACE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.namespace
+        - name: PATRONI_KUBERNETES_BYPASS_API_SERVICE
+          value: "false"
+        - name: PATRONI_KUBERNETES_USE_ENDPOINTS
+          value: "false"
+        - name: PATRONI_KUBERNETES_LABELS
+          value: '{application: patroni, cluster-name: demo}'
+        - name: PATRONI_RESTAPI_USERNAME
+          value: "patroni"
+        - name: PATRONI_RESTAPI_PASSWORD
+          valueFrom:
+            secretKeyRef:
+              name: "demo-passwords"
+              key: restapi-password
         - name: PGBACKREST_STANZA
           value: "databases.demo"
         # Connect over TCP, as the agent does, because pg_hba might have no rule for Unix sockets.
@@ -523,6 +543,10 @@ spec:
           readOnly: true
         - name: tmp
           mountPath: /tmp
+        - name: settings
+          mountPath: /etc/patroni
+        - name: certificates
+          mountPath: /etc/certificates
         - name: pgbackrest
           mountPath: /etc/pgbackrest/conf.d
       volumes:

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart c37e9bfc8f738cf4
+# Rendered by scripts/render-charts from chart 4dadfd29c2704c29
 ---
 # Source: patroni/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1
@@ -9,7 +9,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
     prometheus: main
 spec:
   selector:
@@ -37,7 +37,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
     prometheus: main
 spec:
   groups:
@@ -190,7 +190,7 @@ spec:
       annotations: {summary: 'patroni-care on {{ $labels.name }} in batman is stopped or failing'}
 ---
 # Source: patroni/templates/pgbouncer.yaml
-# Every member's PgBouncer routes clients to the primary.
+# Every PgBouncer routes clients to the primary.
 apiVersion: v1
 kind: Service
 metadata:
@@ -199,7 +199,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
   annotations:
     team: db
 spec:
@@ -222,7 +222,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   maxUnavailable: 2
   selector:
@@ -238,7 +238,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   podSelector:
     matchLabels:
@@ -246,8 +246,11 @@ spec:
       cluster-name: "batman"
   policyTypes: [Ingress]
   ingress:
-  # Members connect to each other for replication and for failsafe mode.
+  # Members connect to each other for replication and for failsafe mode. The Job for `databases` and the pooler connect too.
   - from:
+    - podSelector:
+        matchLabels:
+          patroni/client-of: "batman"
     - podSelector:
         matchLabels:
           application: patroni
@@ -270,7 +273,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 rules:
 - apiGroups: ['']
   resources: ["endpoints"]
@@ -291,7 +294,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -311,7 +314,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
   annotations:
     service.beta.kubernetes.io/aws-load-balancer-internal: "true"
 spec:
@@ -330,7 +333,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
   annotations:
     patroni/cluster: '{"bypass":true,"lock":"store","podsService":"batman-pods","restapiUser":true,"store":"endpoints","tls":true}'
 spec:
@@ -353,7 +356,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -379,7 +382,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   clusterIP: None
 ---
@@ -393,7 +396,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
   annotations:
     patroni/cluster: '{"bypass":true,"lock":"store","podsService":"batman-pods","restapiUser":true,"store":"endpoints","tls":true}'
 type: Opaque
@@ -407,6 +410,7 @@ stringData:
           - host all all all md5
         standby_cluster:
           host: other.example.org
+        synchronous_mode: quorum
     restapi:
       certfile: /etc/certificates/tls.crt
       keyfile: /etc/certificates/tls.key
@@ -479,7 +483,7 @@ stringData:
       mode: "off"
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
-  dcs.json: "{\"failsafe_mode\":false,\"postgresql\":{\"pg_hba\":[\"host all all all md5\"]}}"
+  dcs.json: "{}"
 ---
 # Source: patroni/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -490,7 +494,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   replicas: 5
   serviceName: "batman-pods"
@@ -556,7 +560,14 @@ spec:
       - name: data-directory
         image: "registry.example.org/db/patroni:17"
         imagePullPolicy: "Always"
-        command: [sh, -c, 'mkdir -p /home/postgres/pgdata/pgroot/data && chmod 0700 /home/postgres/pgdata/pgroot/data']
+        command:
+        - sh
+        - -ec
+        # It does not create the data directory, which is absent while a restore or an upgrade is replacing it.
+        - |
+          mkdir -p /home/postgres/pgdata/pgroot
+          [ ! -d /home/postgres/pgdata/pgroot/data ] || chmod 0700 /home/postgres/pgdata/pgroot/data
+        terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
@@ -714,7 +725,6 @@ spec:
         - name: pgbouncer
           containerPort: 6432
           protocol: TCP
-        # This container has no probes, because a failed probe would also remove the pod's PostgreSQL server from the Services.
         env:
         - name: PGBOUNCER_AUTH_USER
           value: "root"
@@ -795,7 +805,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   secretName: "batman-tls"
   dnsNames:

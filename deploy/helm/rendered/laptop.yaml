@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart c37e9bfc8f738cf4
+# Rendered by scripts/render-charts from chart 4dadfd29c2704c29
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1
@@ -9,7 +9,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -19,7 +19,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 rules:
 - apiGroups: ['']
   resources: ["configmaps"]
@@ -37,7 +37,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -56,7 +56,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
   annotations:
     # The volumes survive `helm uninstall`, so their passwords must survive it too.
     helm.sh/resource-policy: keep
@@ -76,7 +76,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   type: "ClusterIP"
   selector:
@@ -97,7 +97,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
   annotations:
     patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":false}'
 spec:
@@ -120,7 +120,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -147,7 +147,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
   annotations:
     patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":false}'
 type: Opaque
@@ -158,7 +158,7 @@ stringData:
         failsafe_mode: true
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
-  dcs.json: "{\"failsafe_mode\":true}"
+  dcs.json: "{}"
 ---
 # Source: patroni/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -169,7 +169,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   replicas: 1
   serviceName: "demo-members"
@@ -216,7 +216,14 @@ spec:
       - name: data-directory
         image: "patroni:latest"
         imagePullPolicy: "IfNotPresent"
-        command: [sh, -c, 'mkdir -p /home/postgres/pgdata/pgroot/data && chmod 0700 /home/postgres/pgdata/pgroot/data']
+        command:
+        - sh
+        - -ec
+        # It does not create the data directory, which is absent while a restore or an upgrade is replacing it.
+        - |
+          mkdir -p /home/postgres/pgdata/pgroot
+          [ ! -d /home/postgres/pgdata/pgroot/data ] || chmod 0700 /home/postgres/pgdata/pgroot/data
+        terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true

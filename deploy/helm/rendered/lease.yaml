@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart c37e9bfc8f738cf4
+# Rendered by scripts/render-charts from chart 4dadfd29c2704c29
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -6,12 +6,12 @@
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: 'demo-dcs-e6bed327'
+  name: 'demo-dcs-94a6a28c'
   labels:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   backoffLimit: 10
   template:
@@ -25,6 +25,8 @@ spec:
       serviceAccountName: "demo"
       securityContext:
         runAsNonRoot: true
+        seccompProfile:
+          type: RuntimeDefault
       containers:
       - name: patronictl
         image: "patroni:latest"
@@ -76,7 +78,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -93,7 +95,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -103,7 +105,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 rules:
 - apiGroups: ['']
   resources: ["endpoints"]
@@ -136,7 +138,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -157,7 +159,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 rules:
 - apiGroups: ['']
   resources: [endpoints]
@@ -177,7 +179,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -196,7 +198,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
   annotations:
     # The volumes survive `helm uninstall`, so their passwords must survive it too.
     helm.sh/resource-policy: keep
@@ -216,7 +218,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   type: "ClusterIP"
   ports:
@@ -233,7 +235,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
   annotations:
     patroni/cluster: '{"bypass":true,"lock":"both","podsService":"demo-pods","restapiUser":true,"store":"endpoints","tls":true}'
 spec:
@@ -256,7 +258,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -282,7 +284,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   clusterIP: None
 ---
@@ -296,7 +298,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
   annotations:
     patroni/cluster: '{"bypass":true,"lock":"both","podsService":"demo-pods","restapiUser":true,"store":"endpoints","tls":true}'
 type: Opaque
@@ -305,6 +307,7 @@ stringData:
     bootstrap:
       dcs:
         failsafe_mode: true
+        synchronous_mode: quorum
     restapi:
       certfile: /etc/certificates/tls.crt
       keyfile: /etc/certificates/tls.key
@@ -334,7 +337,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   replicas: 3
   serviceName: "demo-pods"
@@ -369,12 +372,21 @@ spec:
                   cluster-name: "demo"
       securityContext:
         runAsNonRoot: true
+        seccompProfile:
+          type: RuntimeDefault
       initContainers:
       # The volume's mount point belongs to root, so the data directory is a private subdirectory.
       - name: data-directory
         image: "patroni:latest"
         imagePullPolicy: "IfNotPresent"
-        command: [sh, -c, 'mkdir -p /home/postgres/pgdata/pgroot/data && chmod 0700 /home/postgres/pgdata/pgroot/data']
+        command:
+        - sh
+        - -ec
+        # It does not create the data directory, which is absent while a restore or an upgrade is replacing it.
+        - |
+          mkdir -p /home/postgres/pgdata/pgroot
+          [ ! -d /home/postgres/pgdata/pgroot/data ] || chmod 0700 /home/postgres/pgdata/pgroot/data
+        terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart c37e9bfc8f738cf4
+# Rendered by scripts/render-charts from chart 4dadfd29c2704c29
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -11,7 +11,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   backoffLimit: 10
   template:
@@ -78,7 +78,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
     release: prometheus
 spec:
   selector:
@@ -108,7 +108,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
     release: prometheus
 spec:
   groups:
@@ -270,7 +270,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -287,7 +287,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -297,7 +297,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 rules:
 - apiGroups: ['']
   resources: ["configmaps"]
@@ -315,7 +315,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -335,7 +335,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   type: "ClusterIP"
   selector:
@@ -356,7 +356,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
   annotations:
     patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
 spec:
@@ -379,7 +379,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -406,7 +406,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
   annotations:
     patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
 type: Opaque
@@ -415,6 +415,7 @@ stringData:
     bootstrap:
       dcs:
         failsafe_mode: true
+        synchronous_mode: quorum
     restapi:
       certfile: /etc/certificates/tls.crt
       keyfile: /etc/certificates/tls.key
@@ -444,7 +445,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   replicas: 3
   serviceName: "demo-members"
@@ -491,7 +492,14 @@ spec:
       - name: data-directory
         image: "patroni:latest"
         imagePullPolicy: "IfNotPresent"
-        command: [sh, -c, 'mkdir -p /home/postgres/pgdata/pgroot/data && chmod 0700 /home/postgres/pgdata/pgroot/data']
+        command:
+        - sh
+        - -ec
+        # It does not create the data directory, which is absent while a restore or an upgrade is replacing it.
+        - |
+          mkdir -p /home/postgres/pgdata/pgroot
+          [ ! -d /home/postgres/pgdata/pgroot/data ] || chmod 0700 /home/postgres/pgdata/pgroot/data
+        terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart c37e9bfc8f738cf4
+# Rendered by scripts/render-charts from chart 4dadfd29c2704c29
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -11,7 +11,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   backoffLimit: 10
   template:
@@ -70,7 +70,7 @@ spec:
           secretName: 'demo-settings'
 ---
 # Source: patroni/templates/pgbouncer.yaml
-# Every member's PgBouncer routes clients to the primary.
+# Every PgBouncer routes clients to the primary.
 apiVersion: v1
 kind: Service
 metadata:
@@ -79,7 +79,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   type: "ClusterIP"
   selector:
@@ -100,7 +100,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -116,7 +116,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   podSelector:
     matchLabels:
@@ -124,8 +124,11 @@ spec:
       cluster-name: "demo"
   policyTypes: [Ingress]
   ingress:
-  # Members connect to each other for replication and for failsafe mode.
+  # Members connect to each other for replication and for failsafe mode. The Job for `databases` and the pooler connect too.
   - from:
+    - podSelector:
+        matchLabels:
+          patroni/client-of: "demo"
     - podSelector:
         matchLabels:
           application: patroni
@@ -151,7 +154,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -161,7 +164,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 rules:
 - apiGroups: ['']
   resources: ["configmaps"]
@@ -179,7 +182,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -199,7 +202,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   type: "ClusterIP"
   selector:
@@ -220,7 +223,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
   annotations:
     patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
 spec:
@@ -243,7 +246,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -270,7 +273,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
   annotations:
     patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
 type: Opaque
@@ -279,6 +282,7 @@ stringData:
     bootstrap:
       dcs:
         failsafe_mode: true
+        synchronous_mode: quorum
     restapi:
       certfile: /etc/certificates/tls.crt
       keyfile: /etc/certificates/tls.key
@@ -347,7 +351,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   replicas: 3
   serviceName: "demo-members"
@@ -395,7 +399,14 @@ spec:
       - name: data-directory
         image: "patroni:latest"
         imagePullPolicy: "IfNotPresent"
-        command: [sh, -c, 'mkdir -p /home/postgres/pgdata/pgroot/data && chmod 0700 /home/postgres/pgdata/pgroot/data']
+        command:
+        - sh
+        - -ec
+        # It does not create the data directory, which is absent while a restore or an upgrade is replacing it.
+        - |
+          mkdir -p /home/postgres/pgdata/pgroot
+          [ ! -d /home/postgres/pgdata/pgroot/data ] || chmod 0700 /home/postgres/pgdata/pgroot/data
+        terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
@@ -533,7 +544,6 @@ spec:
         - name: pgbouncer
           containerPort: 6432
           protocol: TCP
-        # This container has no probes, because a failed probe would also remove the pod's PostgreSQL server from the Services.
         env:
         - name: PGBOUNCER_AUTH_USER
           value: "postgres"

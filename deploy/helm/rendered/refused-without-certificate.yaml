@@ -1,2 +1,2 @@
-# Rendered by scripts/render-charts from chart c37e9bfc8f738cf4
+# Rendered by scripts/render-charts from chart 4dadfd29c2704c29
 # Refused: cannot generate the TLS certificate (tls.from: chart) without access to Kubernetes (helm template, Argo CD, --dry-run=client): each rendering would produce a new certificate. HINT: Set tls.from to secret (with tls.secretName), to cert-manager (with tls.issuer), or to none.

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart c37e9bfc8f738cf4
+# Rendered by scripts/render-charts from chart 4dadfd29c2704c29
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -11,7 +11,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   backoffLimit: 10
   template:
@@ -79,7 +79,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -96,7 +96,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -106,7 +106,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 rules:
 - apiGroups: ['']
   resources: ["configmaps"]
@@ -124,7 +124,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -144,7 +144,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   type: "ClusterIP"
   selector:
@@ -165,7 +165,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
   annotations:
     patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
 spec:
@@ -188,7 +188,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -215,7 +215,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
   annotations:
     patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
 type: Opaque
@@ -255,7 +255,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.2.0"
+    helm.sh/chart: "patroni-3.3.0"
 spec:
   replicas: 3
   serviceName: "demo-members"
@@ -310,7 +310,14 @@ spec:
       - name: data-directory
         image: "patroni:latest"
         imagePullPolicy: "IfNotPresent"
-        command: [sh, -c, 'mkdir -p /home/postgres/pgdata/pgroot/data && chmod 0700 /home/postgres/pgdata/pgroot/data']
+        command:
+        - sh
+        - -ec
+        # It does not create the data directory, which is absent while a restore or an upgrade is replacing it.
+        - |
+          mkdir -p /home/postgres/pgdata/pgroot
+          [ ! -d /home/postgres/pgdata/pgroot/data ] || chmod 0700 /home/postgres/pgdata/pgroot/data
+        terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true

@@ -1,6 +1,6 @@
 {{/*
-Backups with pgBackRest (docs/backups.md). Members archive, and copy themselves, out of and into the repository directly; a container
-beside each one asks whether a backup is due, and makes it where the primary is.
+Backups (docs/backups.md). The chart configures the repository and WAL archiving. The agents create the stanza, take and expire the
+backups, and restore them.
 */}}
 
 {{/* No namespace has a dot in its name: clusters of several namespaces may share a bucket. */}}
@@ -18,6 +18,21 @@ belongs to this release: Helm would then delete it, with the user's keys.
 {{- $name }}{{ if and (eq $name .Values.backups.existingSecret) (ne $owner .Release.Name) }}-chart{{ end -}}
 {{- end -}}
 
+{{/*
+The `backup` section of the dynamic configuration. Retention is by time, so that the full backups after restores do not expire the older
+ones. The window is the one that keepFull scheduled backups cover.
+*/}}
+{{- define "patroni.backupSchedule" -}}
+{{- with .Values.backups -}}
+{{- $isInDays := eq (toString (get .settings "repo1-retention-full-type")) "time" -}}
+stanza: {{ include "patroni.stanza" $ | quote }}
+interval_hours: 24
+hour: {{ first .hours }}
+full_every_days: {{ .fullEveryDays }}
+keep_days: {{ $isInDays | ternary .keepFull (mul (sub .keepFull 1) .fullEveryDays | max 1) }}
+{{- end -}}
+{{- end -}}
+
 {{/* What a member must know, as a file of the Secret SCOPE-settings. */}}
 {{- define "patroni.backupSettings" -}}
 {{- $stanza := include "patroni.stanza" . }}
@@ -27,19 +42,16 @@ belongs to this release: Helm would then delete it, with the user's keys.
       archive_mode: 'on'
       archive_command: pgbackrest --stanza={{ $stanza }} archive-push "%p"
       archive_timeout: 60s
-    recovery_conf:
-      restore_command: pgbackrest --stanza={{ $stanza }} archive-get %f "%p"
-    create_replica_methods: [pgbackrest, basebackup]
-    pgbackrest:
-      command: env PGBACKREST_STANZA={{ $stanza }} /usr/local/bin/patroni-backup replica
-      keep_data: true
+  backup:
+    manage_stanza: true
 {{- with .Values.backups.restore }}
 {{- if .stanza }}
   # Used only to bootstrap a new cluster.
   bootstrap:
     method: pgbackrest
     pgbackrest:
-      command: pgbackrest --stanza={{ .stanza }}{{ with .time }} --type=time --target="{{ . }}" --target-action=promote{{ end }} restore
+      command: pgbackrest --stanza={{ .stanza }}{{ with .time }} --type=time --target="{{ . }}" --target-action=promote{{ end }}
+        {{- if $.Values.storage.wal.enabled }} --link-map=pg_wal={{ include "patroni.walDirectory" $ }}{{ end }} restore
       no_params: true
       keep_existing_recovery_conf: true
 {{- end }}
@@ -73,28 +85,20 @@ belongs to this release: Helm would then delete it, with the user's keys.
 {{- end }}
 {{- end -}}
 
+{{/* An idle container for `kubectl exec -c backups`, in which `patroni-backup` calls `patronictl backup`. */}}
 {{- define "patroni.backupContainer" -}}
-{{- $full := sub (mul 24 .Values.backups.fullEveryDays) 8 -}}
 - name: backups
   image: {{ printf "%s:%s" .Values.image.repository .Values.image.tag | quote }}
   imagePullPolicy: {{ .Values.image.pullPolicy | quote }}
   securityContext: {{- include "patroni.containerSecurity" . | nindent 4 }}
-  command:
-  - sh
-  - -c
-  # The first backup starts immediately. A failed backup is retried after ten minutes.
-  - |
-    trap exit TERM
-    while :; do
-        patroni-backup full inf & wait $!
-        case ' {{ join " " .Values.backups.hours }} ' in *" $(date -u +%-H) "*)
-            { patroni-backup full {{ $full }} && patroni-backup diff 20; } & wait $!
-        esac
-        sleep 600 & wait $!
-    done
+  command: [sh, -c, 'trap exit TERM; sleep infinity & wait']
   env:
   - name: BACKUP_FROM
-    value: primary
+    value: agent
+  - name: PATRONICTL_CONFIG_FILE
+    value: /etc/patroni
+  {{- include "patroni.storeVariables" . | nindent 2 }}
+  {{- include "patroni.restapiVariables" . | nindent 2 }}
   - name: PGBACKREST_STANZA
     value: {{ include "patroni.stanza" . | quote }}
   # Connect over TCP, as the agent does, because pg_hba might have no rule for Unix sockets.
@@ -114,5 +118,11 @@ belongs to this release: Helm would then delete it, with the user's keys.
     readOnly: true
   - name: tmp
     mountPath: /tmp
+  - name: settings
+    mountPath: /etc/patroni
+  {{- if ne (include "patroni.tls" .) "none" }}
+  - name: certificates
+    mountPath: /etc/certificates
+  {{- end }}
   {{- include "patroni.backupMounts" . | nindent 2 }}
 {{- end -}}

@@ -7,6 +7,7 @@ values gives the same cluster. Without access to Kubernetes (helm template, Argo
   tls          whether the pods have a certificate
   restapiUser  whether the REST API is known to require a password
   bypass       whether bypass_api_service is on
+  walVolume    whether the pods have a separate volume for WAL
   podsService  the name of the headless Service
   isRolledOut  whether all pods have the settings of the StatefulSet and are ready
 
@@ -43,6 +44,7 @@ store: {{ eq (get $env "PATRONI_KUBERNETES_USE_ENDPOINTS") "true" | ternary "end
 lock: {{ hasKey $env "PATRONI_KUBERNETES_MIGRATE_LOCK_FROM" | ternary "both" $lock }}
 tls: {{ $hasTLS }}
 restapiUser: {{ $hasUser }}
+walVolume: {{ hasKey $env "PATRONI_WAL_DIR" }}
 bypass: {{ eq (get $env "PATRONI_KUBERNETES_BYPASS_API_SERVICE") "true" }}
 {{- end -}}
 

@@ -1,6 +1,12 @@
 {{/* Names and labels that several objects share. */}}
 {{- define "patroni.scope" -}}
 {{- $scope := default .Release.Name .Values.scope -}}
+{{- if contains "{{" $scope -}}
+{{- $scope = tpl $scope . -}}
+{{- if not (regexMatch "^[a-z]([-a-z0-9]*[a-z0-9])?$" $scope) -}}
+{{- printf "invalid cluster name %q: expected lower-case letters, digits and hyphens. HINT: Change scope." $scope | fail -}}
+{{- end -}}
+{{- end -}}
 {{- $cut := $scope | trunc 50 | trimSuffix "-" -}}
 {{- /* Up to chart 2.0.0 a longer name was cut, and a cluster that runs goes on with that. */ -}}
 {{- if ne $scope $cut -}}
@@ -115,6 +121,60 @@ yes
   value: {{ include "patroni.scope" . | toYaml | printf "{application: patroni, cluster-name: %s}" | squote }}
 {{- end -}}
 
+{{- define "patroni.restapiVariables" -}}
+{{- if include "patroni.hasUser" . -}}
+- name: PATRONI_RESTAPI_USERNAME
+  value: {{ .Values.restapiUser | quote }}
+- name: PATRONI_RESTAPI_PASSWORD
+  valueFrom:
+    secretKeyRef:
+      name: {{ include "patroni.secret" . | quote }}
+      key: restapi-password
+{{- end -}}
+{{- end -}}
+
+{{/* The mount point belongs to root and can contain lost+found, so the WAL is in a subdirectory. */}}
+{{- define "patroni.walDirectory" -}}
+/home/postgres/pgwal/wal
+{{- end -}}
+
+{{/* The label of the chart's pods that connect to the members. They must not have the members' labels. */}}
+{{- define "patroni.clientLabel" -}}
+patroni/client-of: {{ include "patroni.scope" . | quote }}
+{{- end -}}
+
+{{/* The part of a pod spec that the Jobs and the pooler share. */}}
+{{- define "patroni.auxiliaryPod" -}}
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets: {{- toYaml . | nindent 0 }}
+{{- end }}
+{{- with .Values.nodeSelector }}
+nodeSelector: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .Values.tolerations }}
+tolerations: {{- toYaml . | nindent 0 }}
+{{- end }}
+securityContext: {{- include "patroni.podSecurity" . | nindent 2 }}
+{{- end -}}
+
+{{/* The dynamic configuration that the Job applies to the running cluster, as JSON. */}}
+{{- define "patroni.appliedDcs" -}}
+{{- $dcs := .Values.applyDcs | ternary (omit .Values.dcs "standby_cluster" "pause") dict | deepCopy -}}
+{{- if .Values.backups.enabled -}}
+{{- $_ := set $dcs "backup" (mergeOverwrite (include "patroni.backupSchedule" . | fromYaml) (.Values.dcs.backup | default dict)) -}}
+{{- end -}}
+{{- toJson $dcs -}}
+{{- end -}}
+
+{{/* The dynamic configuration of a new cluster. The Job does not apply the default mode, so an existing cluster keeps its own. */}}
+{{- define "patroni.initialDcs" -}}
+{{- $dcs := mergeOverwrite (deepCopy .Values.dcs) (include "patroni.appliedDcs" . | fromJson) -}}
+{{- if and (ge (int .Values.replicas) 3) (not (hasKey $dcs "synchronous_mode")) -}}
+{{- $_ := set $dcs "synchronous_mode" "quorum" -}}
+{{- end -}}
+{{- toYaml $dcs -}}
+{{- end -}}
+
 {{- define "patroni.podSecurity" -}}
 runAsNonRoot: true
 {{- if not .Values.openshift }}
@@ -123,6 +183,9 @@ runAsGroup: {{ .Values.group }}
 fsGroup: {{ .Values.group }}
 # Not at every start: on a large volume that takes minutes.
 fsGroupChangePolicy: OnRootMismatch
+{{- end }}
+{{- /* The restricted Pod Security Standard requires the profile. OpenShift accepts it since 4.11, which is Kubernetes 1.24. */}}
+{{- if or (not .Values.openshift) (semverCompare ">=1.24-0" .Capabilities.KubeVersion.Version) }}
 seccompProfile:
   type: RuntimeDefault
 {{- end }}

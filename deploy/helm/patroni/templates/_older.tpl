@@ -51,6 +51,10 @@ this; scripts/test-chart sees to it that nothing is missing here.
 {{/* What values.yaml has got since chart 1.0.0. */}}
 {{- define "patroni.newValues" -}}
 podsService: ''
+postgresVersion: ''
+databases: []
+roles: []
+storage: {wal: {enabled: false, size: 5Gi, className: ''}}
 dcs: {failsafe_mode: true}
 applyDcs: true
 config: {}
@@ -79,6 +83,9 @@ podDisruptionBudget: {enabled: true, maxUnavailable: 1}
 rbac: {apiServers: true}
 pgbouncer:
   enabled: false
+  mode: sidecar
+  image: ''
+  replicas: 2
   settings: {}
   service: {type: ClusterIP, annotations: {}}
   resources: {requests: {cpu: 50m, memory: 64Mi}}

@@ -1,4 +1,4 @@
-{{/* PgBouncer beside each member. examples/pgbouncer says how it works, and why its settings are as they are. */}}
+{{/* PgBouncer, in every member's pod or in a Deployment. examples/pgbouncer explains the design and the settings. */}}
 
 {{/* Files of the Secret SCOPE-settings. */}}
 {{- define "patroni.pgbouncerSettings" -}}
@@ -19,6 +19,9 @@
 pooler.ini: |
   [pooler]
   members = {{ include "patroni.podsService" . }}
+  {{- if eq .Values.pgbouncer.mode "deployment" }}
+  poolers = {{ include "patroni.scope" . }}-poolers
+  {{- end }}
   socket = /run/pgbouncer/.s.PGSQL.6432
   target = /run/pgbouncer/primary.ini
   {{- if ne (include "patroni.tls" .) "none" }}
@@ -35,7 +38,7 @@ pgbouncer.ini: |
 
 {{- define "patroni.pgbouncerContainer" -}}
 - name: pgbouncer
-  image: {{ printf "%s:%s" .Values.image.repository .Values.image.tag | quote }}
+  image: {{ .Values.pgbouncer.image | default (printf "%s:%s" .Values.image.repository .Values.image.tag) | quote }}
   imagePullPolicy: {{ .Values.image.pullPolicy | quote }}
   command: [run-pgbouncer]
   securityContext: {{- include "patroni.containerSecurity" . | nindent 4 }}
@@ -43,7 +46,14 @@ pgbouncer.ini: |
   - name: pgbouncer
     containerPort: 6432
     protocol: TCP
-  # This container has no probes, because a failed probe would also remove the pod's PostgreSQL server from the Services.
+  {{- /* In a member's pod, a failed probe would also remove PostgreSQL from the Services. */}}
+  {{- if eq .Values.pgbouncer.mode "deployment" }}
+  readinessProbe:
+    exec:
+      command: [sh, -c, 'test -s /run/pgbouncer/primary.ini && pg_isready -q -h /run/pgbouncer -p 6432 -U pgbouncer -d pgbouncer']
+    periodSeconds: 3
+    timeoutSeconds: 5
+  {{- end }}
   env:
   - name: PGBOUNCER_AUTH_USER
     value: {{ .Values.superuser | quote }}

@@ -1,5 +1,5 @@
 {{- include "patroni.complete" . -}}
-{{- if .Values.applyDcs }}
+{{- if or .Values.applyDcs .Values.backups.enabled }}
 {{- $pod := include "patroni.applyDcsPod" . }}
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
 # pod. The pod is not a member, and therefore has none of the cluster's labels.
@@ -18,20 +18,11 @@ metadata:
   labels:
     app.kubernetes.io/name: patroni-dcs
   annotations:
-    patroni/dcs: {{ toJson .Values.dcs | sha256sum | trunc 16 | quote }}
+    patroni/dcs: {{ include "patroni.appliedDcs" . | sha256sum | trunc 16 | quote }}
 spec:
   restartPolicy: OnFailure
   serviceAccountName: {{ include "patroni.serviceAccount" . | quote }}
-  {{- with .Values.image.pullSecrets }}
-  imagePullSecrets: {{- toYaml . | nindent 2 }}
-  {{- end }}
-  {{- with .Values.nodeSelector }}
-  nodeSelector: {{- toYaml . | nindent 4 }}
-  {{- end }}
-  {{- with .Values.tolerations }}
-  tolerations: {{- toYaml . | nindent 2 }}
-  {{- end }}
-  securityContext: {{- include "patroni.podSecurity" . | nindent 4 }}
+  {{- include "patroni.auxiliaryPod" . | trim | nindent 2 }}
   containers:
   - name: patronictl
     image: {{ printf "%s:%s" .Values.image.repository .Values.image.tag | quote }}

@@ -5,6 +5,9 @@
 {{- if eq (empty .s3.bucket) (empty .claimName) }}
 {{- fail "backups require exactly one repository: set either backups.s3.bucket or backups.claimName" }}
 {{- end }}
+{{- if dig "backup" "repository" "" $.Values.dcs }}
+{{- fail "cannot use dcs.backup.repository together with backups.enabled. HINT: Remove one of the two." }}
+{{- end }}
 {{- if eq .restore.stanza $stanza }}
 {{- fail "a restored cluster cannot archive to the stanza that it is restored from. Install it under another name, or set backups.stanza" }}
 {{- end }}

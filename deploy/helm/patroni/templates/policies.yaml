@@ -24,8 +24,10 @@ spec:
     matchLabels: {{- include "patroni.selector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-  # Members connect to each other for replication and for failsafe mode.
+  # Members connect to each other for replication and for failsafe mode. The Job for `databases` and the pooler connect too.
   - from:
+    - podSelector:
+        matchLabels: {{- include "patroni.clientLabel" . | nindent 10 }}
     - podSelector:
         matchLabels: {{- include "patroni.selector" . | nindent 10 }}
     ports:

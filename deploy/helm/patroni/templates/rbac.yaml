@@ -24,6 +24,16 @@ rules:
 - apiGroups: ['']
   resources: [pods]
   verbs: [get, list, patch, update, watch]
+{{- with include "patroni.roles" . | fromJsonArray }}
+# The Job for `roles` writes the passwords and URIs.
+- apiGroups: ['']
+  resources: [secrets]
+  resourceNames:
+  {{- range . }}
+  - {{ .secretName | quote }}
+  {{- end }}
+  verbs: [get, patch]
+{{- end }}
 {{- if eq (include "patroni.store" .) "endpoints" }}
 - apiGroups: ['']
   resources: [services]

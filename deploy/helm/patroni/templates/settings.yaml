@@ -11,7 +11,7 @@ type: Opaque
 stringData:
   1-chart.yml: |
     bootstrap:
-      dcs: {{- toYaml .Values.dcs | nindent 8 }}
+      dcs: {{- include "patroni.initialDcs" . | nindent 8 }}
     {{- if ne (include "patroni.tls" .) "none" }}
     restapi:
       certfile: /etc/certificates/tls.crt
@@ -42,4 +42,4 @@ stringData:
   {{- end }}
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
-  dcs.json: {{ omit .Values.dcs "standby_cluster" "pause" | toJson | quote }}
+  dcs.json: {{ include "patroni.appliedDcs" . | quote }}

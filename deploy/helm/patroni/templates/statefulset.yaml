@@ -8,6 +8,14 @@
 {{- if and $existing.store (ne ($existing.store | default "") (include "patroni.store" .)) }}
 {{- fail "cannot change `store` for a running cluster, because its members would no longer see each other. Remove `store` from the values to keep the current setting" }}
 {{- end }}
+{{- $hasSidecar := and .Values.pgbouncer.enabled (eq .Values.pgbouncer.mode "sidecar") }}
+{{- $wal := .Values.storage.wal }}
+{{- if and $wal.enabled (not .Values.storage.persistent) }}
+{{- fail "storage.wal.enabled requires storage.persistent" }}
+{{- end }}
+{{- if and $existing.walVolume (not $wal.enabled) }}
+{{- fail "cannot remove the WAL volume of an existing cluster, because its members could not start. HINT: Set storage.wal.enabled to true." }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -30,8 +38,10 @@ spec:
       annotations:
         # Restarts the pods when `config` changes. A change to `dcs` requires no restart.
         patroni/config: {{ toYaml .Values.config | sha256sum | trunc 16 | quote }}
-        {{- if .Values.pgbouncer.enabled }}
+        {{- if $hasSidecar }}
         patroni/pgbouncer: {{ include "patroni.pgbouncerSettings" . | sha256sum | trunc 16 | quote }}
+        {{- else if .Values.pgbouncer.enabled }}
+        patroni/pgbouncer: deployment
         {{- end }}
         {{- with .Values.podAnnotations }}{{- toYaml . | nindent 8 }}{{- end }}
     spec:
@@ -74,7 +84,17 @@ spec:
       - name: data-directory
         image: {{ $image | quote }}
         imagePullPolicy: {{ .Values.image.pullPolicy | quote }}
-        command: [sh, -c, 'mkdir -p /home/postgres/pgdata/pgroot/data && chmod 0700 /home/postgres/pgdata/pgroot/data']
+        command:
+        - sh
+        - -ec
+        # It does not create the data directory, which is absent while a restore or an upgrade is replacing it.
+        - |
+          {{- if or .Values.backups.enabled $wal.enabled }}
+          [ -e /usr/local/bin/apply-databases ] || { echo 'backups and storage.wal require an image for chart 3.3.0 or later'; exit 1; }
+          {{- end }}
+          mkdir -p /home/postgres/pgdata/pgroot
+          [ ! -d /home/postgres/pgdata/pgroot/data ] || chmod 0700 /home/postgres/pgdata/pgroot/data
+        terminationMessagePolicy: FallbackToLogsOnError
         securityContext: {{- include "patroni.containerSecurity" . | nindent 10 }}
         volumeMounts:
         - name: pgdata
@@ -153,14 +173,14 @@ spec:
               name: {{ $secret | quote }}
               key: admin-password
         {{- end }}
-        {{- if include "patroni.hasUser" . }}
-        - name: PATRONI_RESTAPI_USERNAME
-          value: {{ .Values.restapiUser | quote }}
-        - name: PATRONI_RESTAPI_PASSWORD
-          valueFrom:
-            secretKeyRef:
-              name: {{ $secret | quote }}
-              key: restapi-password
+        {{- include "patroni.restapiVariables" . | nindent 8 }}
+        {{- with .Values.postgresVersion }}
+        - name: PATRONI_POSTGRESQL_BIN_DIR
+          value: /usr/lib/postgresql/{{ . }}/bin
+        {{- end }}
+        {{- if $wal.enabled }}
+        - name: PATRONI_WAL_DIR
+          value: {{ include "patroni.walDirectory" . }}
         {{- end }}
         - name: PATRONI_NAME
           valueFrom:
@@ -181,6 +201,10 @@ spec:
         volumeMounts:
         - name: pgdata
           mountPath: /home/postgres/pgdata
+        {{- if $wal.enabled }}
+        - name: pgwal
+          mountPath: /home/postgres/pgwal
+        {{- end }}
         - name: run
           mountPath: /run/patroni
         - name: socket
@@ -197,7 +221,7 @@ spec:
         {{- end }}
         {{- if .Values.backups.enabled }}{{- include "patroni.backupMounts" . | nindent 8 }}{{- end }}
         {{- with .Values.extraVolumeMounts }}{{- toYaml . | nindent 8 }}{{- end }}
-      {{- if .Values.pgbouncer.enabled }}
+      {{- if $hasSidecar }}
       {{- include "patroni.pgbouncerContainer" . | nindent 6 }}
       {{- end }}
       {{- if .Values.backups.enabled }}{{- include "patroni.backupContainer" . | nindent 6 }}{{- end }}
@@ -213,7 +237,7 @@ spec:
         emptyDir: {}
       - name: tmp
         emptyDir: {}
-      {{- if .Values.pgbouncer.enabled }}
+      {{- if $hasSidecar }}
       - name: pgbouncer
         emptyDir: {}
       {{- end }}
@@ -246,4 +270,17 @@ spec:
       resources:
         requests:
           storage: {{ .Values.storage.size | quote }}
+  {{- if $wal.enabled }}
+  - metadata:
+      name: pgwal
+      labels: {{- include "patroni.selector" . | nindent 8 }}
+    spec:
+      accessModes: {{- toYaml .Values.storage.accessModes | nindent 6 }}
+      {{- with $wal.className | default .Values.storage.className }}
+      storageClassName: {{ . | quote }}
+      {{- end }}
+      resources:
+        requests:
+          storage: {{ $wal.size | quote }}
+  {{- end }}
   {{- end }}

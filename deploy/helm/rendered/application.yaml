@@ -1,0 +1,819 @@
+# Rendered by scripts/render-charts from chart 4dadfd29c2704c29
+---
+# Source: patroni/templates/apply-dcs.yaml
+# Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
+# pod. The pod is not a member, and therefore has none of the cluster's labels.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: 'demo-dcs-811196a2'
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.3.0"
+spec:
+  backoffLimit: 10
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: patroni-dcs
+      annotations:
+        patroni/dcs: "a5db52e8d65a1886"
+    spec:
+      restartPolicy: OnFailure
+      serviceAccountName: "demo"
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 999
+        runAsGroup: 999
+        fsGroup: 999
+        # Not at every start: on a large volume that takes minutes.
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+      - name: patronictl
+        image: "patroni:latest"
+        imagePullPolicy: "IfNotPresent"
+        command: [patronictl, edit-config, --force, --apply, /etc/patroni/dcs.json]
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities:
+            drop: [ALL]
+        env:
+        - name: PATRONICTL_CONFIG_FILE
+          value: /etc/patroni
+        - name: PATRONI_SCOPE
+          value: "demo"
+        - name: PATRONI_KUBERNETES_NAMESPACE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.namespace
+        - name: PATRONI_KUBERNETES_BYPASS_API_SERVICE
+          value: "false"
+        - name: PATRONI_KUBERNETES_USE_ENDPOINTS
+          value: "false"
+        - name: PATRONI_KUBERNETES_LABELS
+          value: '{application: patroni, cluster-name: demo}'
+        resources:
+          requests:
+            cpu: 10m
+            memory: 64Mi
+        volumeMounts:
+        - name: settings
+          mountPath: /etc/patroni
+      volumes:
+      - name: settings
+        secret:
+          secretName: 'demo-settings'
+---
+# Source: patroni/templates/databases.yaml
+---
+# The Job below adds the keys password, uri, read-only-uri and pooler-uri. They are not rendered, so upgrades leave them unchanged.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: "demo-role-shop"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.3.0"
+  annotations:
+    # The role survives `helm uninstall` and its removal from the values, so its password must survive too.
+    helm.sh/resource-policy: keep
+type: Opaque
+data:
+  user: "c2hvcA=="
+  database: "c2hvcA=="
+  host: "ZGVtby5kYXRhYmFzZXMuc3Zj"
+  read-only-host: "ZGVtby1yZXBsLmRhdGFiYXNlcy5zdmM="
+  pooler-host: "ZGVtby1wb29sZXIuZGF0YWJhc2VzLnN2Yw=="
+  port: "NTQzMg=="
+---
+# The Job below adds the keys password, uri, read-only-uri and pooler-uri. They are not rendered, so upgrades leave them unchanged.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: "demo-role-shop-reports"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.3.0"
+  annotations:
+    # The role survives `helm uninstall` and its removal from the values, so its password must survive too.
+    helm.sh/resource-policy: keep
+type: Opaque
+data:
+  user: "c2hvcF9yZXBvcnRz"
+  database: "c2hvcA=="
+  host: "ZGVtby5kYXRhYmFzZXMuc3Zj"
+  read-only-host: "ZGVtby1yZXBsLmRhdGFiYXNlcy5zdmM="
+  pooler-host: "ZGVtby1wb29sZXIuZGF0YWJhc2VzLnN2Yw=="
+  port: "NTQzMg=="
+---
+# Applies `roles` and `databases` at every upgrade or sync, because a password in an existingSecret might have changed. Jobs are
+# immutable, so the name contains a hash of the pod and the revision. It is not a Helm hook: `helm install --wait` runs hooks only
+# after the application is ready, which requires this Job.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: 'demo-db-8cc9b1f9'
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.3.0"
+  annotations:
+    argocd.argoproj.io/sync-options: Force=true,Replace=true
+spec:
+  # An extension is missing until the primary's pod has the new image.
+  backoffLimit: 20
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: patroni-databases
+        patroni/client-of: "demo"
+    spec:
+      restartPolicy: OnFailure
+      serviceAccountName: "demo"
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 999
+        runAsGroup: 999
+        fsGroup: 999
+        # Not at every start: on a large volume that takes minutes.
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+      - name: apply
+        image: "patroni:latest"
+        imagePullPolicy: "IfNotPresent"
+        command: [apply-databases]
+        terminationMessagePolicy: FallbackToLogsOnError
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities:
+            drop: [ALL]
+        env:
+        # Kubernetes expands $(NAME) in a value, and turns $$ into $.
+        - name: DEFINITIONS
+          value: "{\"databases\":[{\"extensions\":[\"pg_trgm\"],\"name\":\"shop\",\"owner\":\"shop\"}],\"isStandbyCluster\":false,\"roles\":[{\"database\":\"shop\",\"name\":\"shop\",\"secretName\":\"demo-role-shop\"},{\"database\":\"shop\",\"existingSecret\":\"reports\",\"memberOf\":[\"pg_read_all_data\"],\"name\":\"shop_reports\",\"passwordVariable\":\"ROLE_PASSWORD_1\",\"secretName\":\"demo-role-shop-reports\"}]}"
+        - name: PGHOST
+          value: 'demo.databases.svc'
+        - name: PGPORT
+          value: "5432"
+        - name: PGUSER
+          value: "postgres"
+        - name: PGPASSWORD
+          valueFrom:
+            secretKeyRef:
+              name: "shop-passwords"
+              key: superuser-password
+        - name: ROLE_PASSWORD_1
+          valueFrom:
+            secretKeyRef:
+              name: "reports"
+              key: "password"
+        resources:
+          requests:
+            cpu: 10m
+            memory: 64Mi
+---
+# Source: patroni/templates/pgbouncer.yaml
+# Every PgBouncer routes clients to the primary.
+apiVersion: v1
+kind: Service
+metadata:
+  name: 'demo-pooler'
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.3.0"
+spec:
+  type: "ClusterIP"
+  selector:
+    patroni/client-of: "demo"
+    app.kubernetes.io/name: patroni-pooler
+  ports:
+  - port: 5432
+    targetPort: 6432
+    protocol: TCP
+---
+# A stopping primary resolves this name to pause every PgBouncer, including one that is starting or stopping.
+apiVersion: v1
+kind: Service
+metadata:
+  name: 'demo-poolers'
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.3.0"
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    patroni/client-of: "demo"
+    app.kubernetes.io/name: patroni-pooler
+  ports:
+  - {name: pause, port: 8009, protocol: TCP}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: 'demo-pooler'
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.3.0"
+spec:
+  replicas: 2
+  selector:
+    matchLabels:
+      patroni/client-of: "demo"
+      app.kubernetes.io/name: patroni-pooler
+  template:
+    metadata:
+      labels:
+        patroni/client-of: "demo"
+        app.kubernetes.io/name: patroni-pooler
+      annotations:
+        patroni/pgbouncer: "81e5b6cc69a3d37c"
+    spec:
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 999
+        runAsGroup: 999
+        fsGroup: 999
+        # Not at every start: on a large volume that takes minutes.
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      topologySpreadConstraints:
+      - topologyKey: kubernetes.io/hostname
+        maxSkew: 1
+        whenUnsatisfiable: ScheduleAnyway
+        labelSelector:
+          matchLabels:
+            patroni/client-of: "demo"
+            app.kubernetes.io/name: patroni-pooler
+      containers:
+      - name: pgbouncer
+        image: "patroni:latest"
+        imagePullPolicy: "IfNotPresent"
+        command: [run-pgbouncer]
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities:
+            drop: [ALL]
+        ports:
+        - name: pgbouncer
+          containerPort: 6432
+          protocol: TCP
+        readinessProbe:
+          exec:
+            command: [sh, -c, 'test -s /run/pgbouncer/primary.ini && pg_isready -q -h /run/pgbouncer -p 6432 -U pgbouncer -d pgbouncer']
+          periodSeconds: 3
+          timeoutSeconds: 5
+        env:
+        - name: PGBOUNCER_AUTH_USER
+          value: "postgres"
+        - name: PGBOUNCER_AUTH_PASSWORD
+          valueFrom:
+            secretKeyRef:
+              name: "shop-passwords"
+              key: superuser-password
+        resources:
+          requests:
+            cpu: 50m
+            memory: 64Mi
+        volumeMounts:
+        - name: pgbouncer
+          mountPath: /run/pgbouncer
+        - name: settings
+          mountPath: /etc/patroni
+      volumes:
+      - name: pgbouncer
+        emptyDir: {}
+      - name: settings
+        secret:
+          secretName: 'demo-settings'
+          items:
+          - {key: pooler.ini, path: pooler.ini}
+          - {key: pgbouncer.ini, path: pgbouncer.ini}
+---
+apiVersion: "policy/v1"
+kind: PodDisruptionBudget
+metadata:
+  name: 'demo-pooler'
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.3.0"
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      patroni/client-of: "demo"
+      app.kubernetes.io/name: patroni-pooler
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: 'demo-pooler'
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.3.0"
+spec:
+  podSelector:
+    matchLabels:
+      patroni/client-of: "demo"
+      app.kubernetes.io/name: patroni-pooler
+  policyTypes: [Ingress]
+  ingress:
+  - from:
+    - podSelector:
+        matchLabels:
+          application: patroni
+          cluster-name: "demo"
+    ports:
+    - {port: 8009, protocol: TCP}
+  - ports:
+    - {port: 6432, protocol: TCP}
+---
+# Source: patroni/templates/policies.yaml
+# policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
+apiVersion: "policy/v1"
+kind: PodDisruptionBudget
+metadata:
+  name: "demo"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.3.0"
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      application: patroni
+      cluster-name: "demo"
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: "demo"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.3.0"
+spec:
+  podSelector:
+    matchLabels:
+      application: patroni
+      cluster-name: "demo"
+  policyTypes: [Ingress]
+  ingress:
+  # Members connect to each other for replication and for failsafe mode. The Job for `databases` and the pooler connect too.
+  - from:
+    - podSelector:
+        matchLabels:
+          patroni/client-of: "demo"
+    - podSelector:
+        matchLabels:
+          application: patroni
+          cluster-name: "demo"
+    ports:
+    - {port: 5432, protocol: TCP}
+    - {port: 8008, protocol: TCP}
+    - {port: 8009, protocol: TCP}
+  - ports:
+    - {port: 5432, protocol: TCP}
+    - {port: 6432, protocol: TCP}
+---
+# Source: patroni/templates/rbac.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: "demo"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.3.0"
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: "demo"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.3.0"
+rules:
+- apiGroups: ['']
+  resources: ["configmaps"]
+  # Only `patronictl remove` requires delete and deletecollection.
+  verbs: [create, get, list, patch, update, watch, delete, deletecollection]
+- apiGroups: ['']
+  resources: [pods]
+  verbs: [get, list, patch, update, watch]
+# The Job for `roles` writes the passwords and URIs.
+- apiGroups: ['']
+  resources: [secrets]
+  resourceNames:
+  - "demo-role-shop"
+  - "demo-role-shop-reports"
+  verbs: [get, patch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: "demo"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.3.0"
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: "demo"
+subjects:
+- kind: ServiceAccount
+  name: "demo"
+  namespace: "databases"
+---
+# Source: patroni/templates/services.yaml
+# Routes clients to the primary.
+apiVersion: v1
+kind: Service
+metadata:
+  name: "demo"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.3.0"
+spec:
+  type: "ClusterIP"
+  selector:
+    application: patroni
+    cluster-name: "demo"
+    role: "primary"
+  ports:
+  - port: 5432
+    targetPort: 5432
+    protocol: TCP
+---
+# Routes clients to the replicas.
+apiVersion: v1
+kind: Service
+metadata:
+  name: 'demo-repl'
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.3.0"
+  annotations:
+    patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":false}'
+spec:
+  type: ClusterIP
+  selector:
+    application: patroni
+    cluster-name: "demo"
+    role: "replica"
+  ports:
+  - port: 5432
+    targetPort: 5432
+    protocol: TCP
+---
+# Gives every pod a DNS name.
+apiVersion: v1
+kind: Service
+metadata:
+  name: "demo-members"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.3.0"
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    application: patroni
+    cluster-name: "demo"
+  ports:
+  - name: postgresql
+    port: 5432
+    targetPort: 5432
+    protocol: TCP
+  - name: patroni
+    port: 8008
+    targetPort: 8008
+    protocol: TCP
+---
+# Source: patroni/templates/settings.yaml
+# The *.yml files of this Secret override the image's configuration, in alphabetical order.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: 'demo-settings'
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.3.0"
+  annotations:
+    patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":false}'
+type: Opaque
+stringData:
+  1-chart.yml: |
+    bootstrap:
+      dcs:
+        failsafe_mode: true
+        synchronous_mode: quorum
+  1-pgbouncer.yml: |
+    postgresql:
+      before_stop: /usr/local/bin/pooler stops /etc/patroni/pooler.ini
+  pooler.ini: |
+    [pooler]
+    members = demo-members
+    poolers = demo-poolers
+    socket = /run/pgbouncer/.s.PGSQL.6432
+    target = /run/pgbouncer/primary.ini
+  pgbouncer.ini: |
+    [databases]
+    %include /run/pgbouncer/primary.ini
+    [pgbouncer]
+    auth_file = /run/pgbouncer/userlist.txt
+    auth_type = scram-sha-256
+    auth_user = postgres
+    client_login_timeout = 70
+    default_pool_size = 20
+    ignore_startup_parameters = extra_float_digits
+    listen_addr = *
+    listen_port = 6432
+    max_client_conn = 1000
+    pidfile = /run/pgbouncer/pgbouncer.pid
+    pool_mode = transaction
+    query_wait_timeout = 70
+    server_connect_timeout = 2
+    server_login_retry = 0.1
+    stats_users = postgres
+    tcp_keepalive = 1
+    tcp_keepcnt = 3
+    tcp_keepidle = 4
+    tcp_keepintvl = 2
+    tcp_user_timeout = 10000
+    unix_socket_dir = /run/pgbouncer
+  # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
+  # After a site switchover, reapplying standby_cluster would demote the primary.
+  dcs.json: "{\"failsafe_mode\":true}"
+---
+# Source: patroni/templates/statefulset.yaml
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: "demo"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.3.0"
+spec:
+  replicas: 3
+  serviceName: "demo-members"
+  # After a full outage, the pods must start in parallel, because the member that can become leader might be any of them.
+  podManagementPolicy: Parallel
+  updateStrategy:
+    type: "RollingUpdate"
+  selector:
+    matchLabels:
+      application: patroni
+      cluster-name: "demo"
+  template:
+    metadata:
+      labels:
+        application: patroni
+        cluster-name: "demo"
+      annotations:
+        # Restarts the pods when `config` changes. A change to `dcs` requires no restart.
+        patroni/config: "44136fa355b3678a"
+        patroni/pgbouncer: deployment
+    spec:
+      serviceAccountName: "demo"
+      terminationGracePeriodSeconds: 120
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - weight: 100
+            podAffinityTerm:
+              topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels:
+                  application: patroni
+                  cluster-name: "demo"
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 999
+        runAsGroup: 999
+        fsGroup: 999
+        # Not at every start: on a large volume that takes minutes.
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      initContainers:
+      # The volume's mount point belongs to root, so the data directory is a private subdirectory.
+      - name: data-directory
+        image: "patroni:latest"
+        imagePullPolicy: "IfNotPresent"
+        command:
+        - sh
+        - -ec
+        # It does not create the data directory, which is absent while a restore or an upgrade is replacing it.
+        - |
+          [ -e /usr/local/bin/apply-databases ] || { echo 'backups and storage.wal require an image for chart 3.3.0 or later'; exit 1; }
+          mkdir -p /home/postgres/pgdata/pgroot
+          [ ! -d /home/postgres/pgdata/pgroot/data ] || chmod 0700 /home/postgres/pgdata/pgroot/data
+        terminationMessagePolicy: FallbackToLogsOnError
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities:
+            drop: [ALL]
+        volumeMounts:
+        - name: pgdata
+          mountPath: /home/postgres/pgdata
+      containers:
+      - name: patroni
+        image: "patroni:latest"
+        imagePullPolicy: "IfNotPresent"
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities:
+            drop: [ALL]
+        ports:
+        - name: patroni
+          containerPort: 8008
+          protocol: TCP
+        - name: postgresql
+          containerPort: 5432
+          protocol: TCP
+        readinessProbe:
+          httpGet:
+            scheme: "HTTP"
+            path: /readiness
+            port: 8008
+          periodSeconds: 2
+          timeoutSeconds: 3
+          failureThreshold: 3
+        # The REST API does not start until the member has reached the API server.
+        startupProbe:
+          httpGet:
+            scheme: "HTTP"
+            path: /liveness
+            port: 8008
+          periodSeconds: 1
+          timeoutSeconds: 5
+          failureThreshold: 3600
+        livenessProbe:
+          httpGet:
+            scheme: "HTTP"
+            path: /liveness
+            port: 8008
+          periodSeconds: 10
+          timeoutSeconds: 5
+          failureThreshold: 3
+        env:
+        - name: PATRONI_KUBERNETES_POD_IP
+          valueFrom:
+            fieldRef:
+              fieldPath: status.podIP
+        - name: PATRONI_SCOPE
+          value: "demo"
+        - name: PATRONI_KUBERNETES_NAMESPACE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.namespace
+        - name: PATRONI_KUBERNETES_BYPASS_API_SERVICE
+          value: "false"
+        - name: PATRONI_KUBERNETES_USE_ENDPOINTS
+          value: "false"
+        - name: PATRONI_KUBERNETES_LABELS
+          value: '{application: patroni, cluster-name: demo}'
+        - name: PATRONI_KUBERNETES_LEADER_LABEL_VALUE
+          value: "primary"
+        - name: PATRONI_KUBERNETES_STANDBY_LEADER_LABEL_VALUE
+          value: "primary"
+        - name: PATRONI_KUBERNETES_FOLLOWER_LABEL_VALUE
+          value: "replica"
+        - name: PATRONI_SUPERUSER_USERNAME
+          value: "postgres"
+        - name: PATRONI_SUPERUSER_PASSWORD
+          valueFrom:
+            secretKeyRef:
+              name: "shop-passwords"
+              key: superuser-password
+        - name: PATRONI_REPLICATION_USERNAME
+          value: "standby"
+        - name: PATRONI_REPLICATION_PASSWORD
+          valueFrom:
+            secretKeyRef:
+              name: "shop-passwords"
+              key: replication-password
+        - name: PATRONI_RESTAPI_USERNAME
+          value: "patroni"
+        - name: PATRONI_RESTAPI_PASSWORD
+          valueFrom:
+            secretKeyRef:
+              name: "shop-passwords"
+              key: restapi-password
+        - name: PATRONI_WAL_DIR
+          value: /home/postgres/pgwal/wal
+        - name: PATRONI_NAME
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.name
+        - name: PATRONI_POSTGRESQL_DATA_DIR
+          value: /home/postgres/pgdata/pgroot/data
+        - name: PATRONI_POSTGRESQL_PGPASS
+          value: /run/patroni/pgpass
+        - name: PATRONI_POSTGRESQL_LISTEN
+          value: '*:5432'
+        - name: PATRONI_RESTAPI_LISTEN
+          value: '*:8008'
+        resources:
+          requests:
+            cpu: 100m
+            memory: 256Mi
+        volumeMounts:
+        - name: pgdata
+          mountPath: /home/postgres/pgdata
+        - name: pgwal
+          mountPath: /home/postgres/pgwal
+        - name: run
+          mountPath: /run/patroni
+        - name: socket
+          mountPath: /run/postgresql
+        - name: tmp
+          mountPath: /tmp
+        - name: shm
+          mountPath: /dev/shm
+        - name: settings
+          mountPath: /etc/patroni
+      volumes:
+      - name: run
+        emptyDir: {}
+      - name: socket
+        emptyDir: {}
+      - name: tmp
+        emptyDir: {}
+      - name: shm
+        emptyDir:
+          medium: Memory
+          sizeLimit: "256Mi"
+      - name: settings
+        secret:
+          secretName: 'demo-settings'
+  volumeClaimTemplates:
+  - metadata:
+      name: pgdata
+      labels:
+        application: patroni
+        cluster-name: "demo"
+    spec:
+      accessModes:
+      - ReadWriteOnce
+      resources:
+        requests:
+          storage: "5Gi"
+  - metadata:
+      name: pgwal
+      labels:
+        application: patroni
+        cluster-name: "demo"
+    spec:
+      accessModes:
+      - ReadWriteOnce
+      resources:
+        requests:
+          storage: "5Gi"
