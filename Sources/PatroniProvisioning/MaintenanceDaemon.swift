@@ -86,9 +86,11 @@ struct MaintenanceDaemon {
                     """)
             }
         }
-        guard FileReading.exists(marker) else { return }
-        try await host.services.reloadIfRunning(Services.agent)
-        try OwnedFile.remove(marker)
+        if FileReading.exists(marker) {
+            try await host.services.reloadIfRunning(Services.agent)
+            try OwnedFile.remove(marker)
+        }
+        try certificates.dnsNames.requireValid()
     }
 
     private mutating func requestOrSignWitnessCertificates(_ keys: MaintenanceKeys, _ etcdStatus: EtcdClusterStatus)

@@ -7,7 +7,12 @@ package enum Schema {
     /// The settings of the local configuration file and the environment.
     package static let localSettings: [Setting] =
         agentSettings + restAPISettings + patronictlSettings + postgresSettings + bootstrapSettings + dcsSettings
-        + kubernetesSettings + virtualIPSettings + localBackupSettings
+        + kubernetesSettings + virtualIPSettings + certificateSettings + localBackupSettings
+    private static let certificateSettings = [
+        Setting(
+            "certificate.dns_names", .list,
+            help: "Additional DNS names for the certificate of a database node that patroni init or join has set up.")
+    ]
     /// The settings of the dynamic configuration.
     package static let dynamicSettings: [Setting] =
         dynamicClusterSettings + dynamicPostgresSettings + dynamicBackupSettings

@@ -164,7 +164,7 @@ extension Setting {
     }
 
     /// Converts a list or a comma-separated string to a list of strings.
-    static func stringList(from value: JSON) -> [String]? {
+    package static func stringList(from value: JSON) -> [String]? {
         switch value {
         case .array(let items):
             items.allSatisfy(\.isScalar) ? items.map(\.pythonText) : nil

@@ -18,7 +18,9 @@ struct CertificateSubject: Sendable {
     let distinguishedName: String
     let extensions: String
 
-    init(name: String, address: String, virtualIPs: [IPAddress] = []) throws(NodeError) {
+    init(name: String, address: String, virtualIPs: [IPAddress] = [], dnsNames: CertificateDNSNames? = nil)
+        throws(NodeError)
+    {
         try NodeRecord.validateName(name, describedAs: "member name")
         guard IPAddress(address) != nil, address.utf8.allSatisfy(Array("0123456789abcdefABCDEF.:".utf8).contains) else {
             throw NodeError("\(JSON.string(address).text()) is not a valid IP address")
@@ -26,10 +28,10 @@ struct CertificateSubject: Sendable {
         // Allow both server and client authentication, because etcd's gateway connects to its own server with the
         // server certificate. List the IP address as a DNS name too, because libpq before version 15 compares it only
         // with DNS entries.
-        self.init(
-            unit: name, usage: "serverAuth, clientAuth",
-            names: ["IP:\(address)", "IP:127.0.0.1", "DNS:localhost", "DNS:\(name)", "DNS:\(address)"]
-                + virtualIPs.flatMap { ["IP:\($0)", "DNS:\($0)"] })
+        var names = ["IP:\(address)", "IP:127.0.0.1", "DNS:localhost", "DNS:\(name)", "DNS:\(address)"]
+        names += virtualIPs.flatMap { ["IP:\($0)", "DNS:\($0)"] }
+        names += (dnsNames?.valid ?? []).map { "DNS:\($0)" }
+        self.init(unit: name, usage: "serverAuth, clientAuth", names: names)
     }
 
     private init(unit: String, usage: String, names: [String]) {

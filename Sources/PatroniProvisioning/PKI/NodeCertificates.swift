@@ -23,9 +23,11 @@ struct NodeCertificates: Sendable {
     /// The addresses for which the member's certificate must be valid in addition to the node's own address.
     private var virtualIPs: [IPAddress] { VirtualIPSettings.of(node, layout)?.addresses.map(\.address) ?? [] }
 
-    private var lacksVirtualIP: Bool {
+    var dnsNames: CertificateDNSNames { CertificateDNSNames(of: node, layout) }
+
+    private var lacksConfiguredName: Bool {
         let names = (try? OwnedFile.read(layout.memberCertificateAndKeyFile)).flatMap { CertificateNames(pem: $0) }
-        return virtualIPs.contains { names?.covers("\($0)") != true }
+        return (virtualIPs.map(\.description) + dnsNames.valid).contains { names?.covers($0) != true }
     }
 
     /// The validity period of each certificate, or nil for a file that is missing or unreadable.
@@ -39,11 +41,11 @@ struct NodeCertificates: Sendable {
     }
     var latestExpiry: WallTime? { validityPeriods.compactMap { $0?.end }.max() }
 
-    /// Returns whether a certificate is missing, not yet valid or about to expire, or lacks a virtual IP. An expiry
+    /// Returns whether a certificate is missing, not yet valid or about to expire, or lacks a configured name. An expiry
     /// does not count if a renewal would not help, because no certificate can outlast the CA certificate.
     func isRenewalDue() throws(NodeError) -> Bool {
         let (limits, now) = (try authority.validity(), host.time.wallTime)
-        if lacksVirtualIP { return true }
+        if lacksConfiguredName { return true }
         return validityPeriods.contains { period in
             guard let period else { return true }
             return period.start > max(now, limits.start) || period.end < min(now + Self.renewalMargin, limits.end)
@@ -54,9 +56,10 @@ struct NodeCertificates: Sendable {
     func renew() async throws(NodeError) {
         let expiry = latestExpiry
         for (path, user) in files {
+            let servesClients = path == layout.memberCertificateAndKeyFile
             let subject = try CertificateSubject(
-                name: node.name, address: node.address,
-                virtualIPs: path == layout.memberCertificateAndKeyFile ? virtualIPs : [])
+                name: node.name, address: node.address, virtualIPs: servesClients ? virtualIPs : [],
+                dnsNames: servesClients ? dnsNames : nil)
             try OwnedFile.write(
                 path, try await authority.makeCertificateAndKey(for: subject, expiringNoEarlierThan: expiry),
                 for: .group(of: user))

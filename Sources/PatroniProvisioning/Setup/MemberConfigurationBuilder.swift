@@ -68,7 +68,7 @@ struct MemberConfigurationBuilder: Sendable {
         let shared =
             [
                 "scope", "namespace", "restapi.authentication", "ctl.authentication", "notifications",
-                "virtual_ip.address",
+                "virtual_ip.address", "certificate.dns_names",
             ]
             + Self.dcsSectionNames
             + postgresKeys.map { "postgresql.\($0)" }
