@@ -112,5 +112,19 @@ extension IntegrationTests {
                 try await cluster.becomeHealthy()
             }
         }
+
+        @Test func `an agent survives denied requests during its start`() async throws {
+            var options = InKubernetes.Lock.endpoints.options
+            options.dynamic = ["ttl: 30", "loop_wait: 2", "retry_timeout: 10"]
+            try await TestCluster.withTestAPI(options) { cluster, api in
+                let replica = try #require(try await cluster.replicas().first)
+                try await replica.stop()
+                api.take()
+                try replica.start()
+                try await Task.sleep(for: .seconds(3))
+                api.giveBack()
+                try await cluster.becomeHealthy()
+            }
+        }
     }
 }

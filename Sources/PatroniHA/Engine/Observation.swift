@@ -52,6 +52,8 @@ package struct Observation: Sendable, Hashable, Codable {
     package var isUnconfirmedClone: Bool?
     /// Whether ``Job/prepareHandover(_:)`` has yet to run for the current switchover or failover request.
     package var needsHandoverPreparation: Bool?
+    /// Whether that job has finished for the current request.
+    package var isHandoverPrepared: Bool?
 
     private enum CodingKeys: String, CodingKey {
         case now, wallTime, me, tags, site, settings, dcs = "store", lastClusterWithLeader, dataDirectory = "directory",
@@ -62,7 +64,7 @@ package struct Observation: Sendable, Hashable, Codable {
             watchdogProblem, isAgentShuttingDown = "isShuttingDown"
         case failsafe, sealedFailover = "sealing", nameConflict, dcsRollback = "rollback", hasPendingPromotionRequest =
             "hasPromotionRequest", postgresSuspendedSince = "suspendedSince", isUnconfirmedClone,
-            needsHandoverPreparation, failedUpstream
+            needsHandoverPreparation, isHandoverPrepared, failedUpstream
     }
 
     package init(

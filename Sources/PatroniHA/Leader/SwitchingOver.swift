@@ -34,11 +34,12 @@ enum SwitchingOver {
                 "stale",
                 """
                 If a scheduled switchover is overdue by more than 1.5 times loop_wait, the leader discards the \
-                request, because a late switchover would be unexpected (HA-107).
+                request, because a late switchover would be unexpected (HA-107). The duration of its checkpoint does not \
+                count.
                 """
             ) { situation in
                 guard let request = situation.failoverRequest, let time = request.scheduledAt?.time,
-                    !situation.isPaused,
+                    !situation.isPaused, situation.observation.isHandoverPrepared != true,
                     situation.observation.wallTime - time > situation.settings.loopWait * 3 / 2
                 else { return nil }
                 return .act(.clearFailoverRequest, because: .failoverRequestStale(request))

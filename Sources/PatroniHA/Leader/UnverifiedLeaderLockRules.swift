@@ -105,6 +105,8 @@ enum UnrecordedPeerTimelineCheck {
             guard let response = peer.response, response.systemIdentifier == situation.systemIdentifier,
                 let timeline = response.timeline, timeline > cluster.newestTimeline
             else { return false }
+            // This member has already replaced that timeline. The peer lets it win, even if the peer has more WAL.
+            if response.isInRecovery, situation.observation.lastTimelineSwitch?.timeline == timeline { return false }
             // The members of a promoted standby cluster can all be streaming a newer timeline from the remote primary.
             let isFollowingSameTimeline =
                 timeline == situation.timeline

@@ -81,7 +81,7 @@ final class Startup {
         // before the lease expires.
         let timeout = savedLease.map { min(settings.retryTimeout, max(.seconds(1), ($0.until - now) / 3)) }
         do throws(DCSError) {
-            let state = try await dcs.readCluster(by: now + (timeout ?? settings.retryTimeout))
+            let state = try await readClusterForFirstTime(by: now + (timeout ?? settings.retryTimeout))
             ruleState.recordRead(of: state, me: me)
             if let existing = state.member(me), await peers.isAlive(existing, by: now + .seconds(3)) {
                 // Mark the member key as contested. The agent that is already running reports the duplicate name and
@@ -97,6 +97,20 @@ final class Startup {
             if let savedLease { inheritLease(savedLease) }
         }
         return !requests.isShuttingDown
+    }
+
+    /// Repeats a denied request for a few seconds, because a Kubernetes API server that is starting denies every request
+    /// until it has loaded its roles.
+    private func readClusterForFirstTime(by deadline: Moment, isolation: isolated any Actor = #isolation)
+        async throws(DCSError) -> Cluster
+    {
+        let lastAttempt = min(deadline - .seconds(1), now + .seconds(5))
+        while true {
+            do throws(DCSError) { return try await dcs.readCluster(by: deadline) } catch {
+                guard error.kind == .denied, now < lastAttempt, !requests.isShuttingDown else { throw error }
+                await time.sleep(until: now + .milliseconds(500))
+            }
+        }
     }
 
     /// Loads the state that previous agent processes have left on disk.

@@ -79,8 +79,9 @@ final class ObservationBuilder {
         observation.watchdogProblem = leaseGuard.stepDownReason
         observation.sealedFailover = seals.snapshotForRules
         observation.isUnconfirmedClone = cloneGuard.isListedForPreviousData ? true : nil
-        if case .cluster(let state) = view, let request = state.failover, request != jobs.preparedRequest {
-            observation.needsHandoverPreparation = true
+        if case .cluster(let state) = view, let request = state.failover {
+            observation.needsHandoverPreparation = request == jobs.preparedRequest ? nil : true
+            observation.isHandoverPrepared = request == jobs.preparedRequest ? true : nil
         }
         observation.nameConflict = duplicates.conflict
         observation.dcsRollback = cluster.rollbackDetector.rollback

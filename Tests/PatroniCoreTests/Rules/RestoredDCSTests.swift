@@ -129,6 +129,12 @@ extension Observation {
             "an agent that started after the restore finds a timeline that the DCS lacks",
             election.listing("alpha", "beta"), world: { $0.peers = [newer] }, fires: "leader-race/unrecorded-timeline",
             then: .settles(.peerIsAhead("gamma"))),
+        Row(
+            "unless its own timeline has replaced that one",
+            election.listing("alpha", "beta").server(.standby(timeline: 3, streaming: false)).begun(at: 100).with {
+                $0.lastTimelineSwitch?.timeline = Timeline(2)
+            }, world: { $0.peers = [newer] }, fires: "leader-race/healthiest", doing: [.acquireLeaderLock],
+            then: .begins(.promote)),
     ]
 
     private static let lockRows: [Row] = [

@@ -95,6 +95,10 @@ import Testing
             "its time was missed", .primary.asked(.switchover(at: longAgo)), fires: "switching-over/stale",
             doing: [.clearFailoverRequest], then: .settles(.leading)),
         Row(
+            "a long checkpoint does not make it stale",
+            Observation.primary.asked(.switchover(at: longAgo)).with { $0.isHandoverPrepared = true },
+            fires: "switching-over/hand-over", then: .begins(.demote(.graceful(.switchover(at: longAgo))))),
+        Row(
             "paused: a candidate must be named", .primary.paused.asked(.switchover()),
             fires: "switching-over/paused-without-candidate", doing: [.clearFailoverRequest], then: .settles(.leading)),
         Row(
