@@ -17,7 +17,7 @@ WAITING_ROW = StoreContractLeaderTests|IsolatedRecoveryTests|ProblemsOfARealClus
 CLUSTERS = '--filter $(ROW)' '--filter $(SHORT_ROW)' '--filter IntegrationTests --skip $(ROW) --skip $(SHORT_ROW) --skip $(WAITING_ROW)'
 STATIC = -c release --static-swift-stdlib --scratch-path .build-release -Xlinker -s
 
-.PHONY: help charts image build build-tests release release-check package dist dist-arm64 test-dist test-package test-machines test test-lab test-soak test-restores soak unit only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
+.PHONY: help charts image build build-tests release release-check package dist dist-arm64 test-dist test-package test-machines test test-lab test-soak test-restores soak unit tidy only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-22s%s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -139,8 +139,12 @@ mutations: simulator ## find the first seed that detects each mutation, and reco
 model: ## check the failover models and their mutations (needs Java; LARGE=1 takes much longer)
 	@scripts/model
 
-unit: build-tests ## run the tests that need no server: core, configuration and code conventions
-	$(TEST) --filter 'TidyTests|PatroniCoreTests|PatroniConfigurationTests'
+unit: ## build only the pure modules, such as the rules and the diagnostics, and run their tests
+	PATRONI_UNIT_BUILD=1 $(SWIFT) test --scratch-path .build-unit --disable-index-store -debug-info-format none \
+	    --disable-xctest --enable-swift-testing
+
+tidy: build-tests ## run the checks of the code conventions, the manual and the manifests, and the configuration tests
+	$(TEST) --filter 'TidyTests|PatroniConfigurationTests'
 
 only: build-tests ## run the tests whose names match TESTS
 	$(TEST) --filter '$(or $(TESTS),$(error name the tests, as in: make only TESTS=LifeOfACluster))'

@@ -15,6 +15,9 @@ let settings: [SwiftSetting] = [
 // `make release` says which commit it builds; a build that isn't told does without.
 let build = Context.environment["PATRONI_BUILD"].map { [CSetting.define("PATRONI_BUILD", to: "\"\($0)\"")] }
 
+// `make unit` builds only the pure modules and their tests, without optimization.
+let isUnitBuild = Context.environment["PATRONI_UNIT_BUILD"] != nil
+
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let argumentParser = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 let subprocess = Target.Dependency.product(name: "Subprocess", package: "swift-subprocess")
@@ -34,7 +37,7 @@ func module(_ name: String, _ dependencies: [Target.Dependency] = [], _ resource
 /// A small module that is optimized in debug builds too, because the tests spend much of their time in its loops over bytes.
 func optimizedModule(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target {
     let flags = SwiftSetting.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))
-    return .target(name: name, dependencies: dependencies, swiftSettings: settings + [flags])
+    return .target(name: name, dependencies: dependencies, swiftSettings: settings + (isUnitBuild ? [] : [flags]))
 }
 
 func executable(_ name: String, _ modules: Target.Dependency...) -> Target {
@@ -154,3 +157,11 @@ let package = Package(
         tests("TidyTests", ["PatroniDiagnostics", "PatroniConfiguration"]),
     ]
 )
+
+if isUnitBuild {
+    let names = [
+        "PatroniSupport", "PatroniClusterModel", "PatroniHA", "PatroniDiagnostics", "TestSupport", "PatroniCoreTests",
+    ]
+    package.targets.removeAll { !names.contains($0.name) }
+    package.products = []
+}

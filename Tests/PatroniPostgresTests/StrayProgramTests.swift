@@ -24,35 +24,25 @@ import Testing
         }
     }
 
-    private static func until(_ isTrue: () async -> Bool) async {
-        let end = SystemClock().now + .seconds(100)
-        while await !isTrue(), SystemClock().now < end {
-            await SystemClock().sleep(until: SystemClock().now + .milliseconds(20))
-        }
-    }
-
     private static func find(_ directory: String) async -> OrphanedTool? {
         await OrphanedTool.find(workingOn: FilePath(directory), programs, by: SystemClock().now + .seconds(100))
     }
 
-    @Test func `a copy that goes on is waited for`() async throws {
+    @Test func `a running base backup is found`() async throws {
         let directory = "/tmp/stray-\(SystemInfo.processID)-copy"
         try Self.begin(directory, isHelper: false)
-        await Self.until { !Self.all(directory).isEmpty }
+        try await eventually("the process has started") { !Self.all(directory).isEmpty }
         let stray = await Self.find(directory)
         #expect(stray?.name == "pg_basebackup")
         if let stray { kill(stray.pid, SIGKILL) }
-        await Self.until { await Self.find(directory) == nil }
-        #expect(await Self.find(directory) == nil)
+        try await eventually("no orphan is found") { await Self.find(directory) == nil }
     }
 
-    @Test func `a helper whose program is gone is ended`() async throws {
+    @Test func `a helper process without its parent is terminated`() async throws {
         let directory = "/tmp/stray-\(SystemInfo.processID)-helper"
         try Self.begin(directory, isHelper: true)
-        await Self.until { !Self.all(directory).isEmpty }
-        await Self.until { await Self.find(directory) == nil }
-        #expect(await Self.find(directory) == nil)
-        await Self.until { Self.all(directory).isEmpty }
-        #expect(Self.all(directory).isEmpty)
+        try await eventually("the process has started") { !Self.all(directory).isEmpty }
+        try await eventually("no orphan is found") { await Self.find(directory) == nil }
+        try await eventually("the helper has exited") { Self.all(directory).isEmpty }
     }
 }
