@@ -152,12 +152,8 @@ package struct Assessment: Sendable {
     {
         let name = row.name
         if member.isUnreachable { return unreachableProblem(of: name, leader) }
-        if let leader, [name, leader.name].allSatisfy({ facts.responses[$0]?.acceptsWrites == true }) {
-            return ClusterProblem(
-                .notStreaming, on: name, shortLabel: "second primary",
-                message: "\(name) is running as a primary without the leader lock.", advice: "", isSevere: true)
-        }
-        if let trouble = fullVolumeProblem(of: name) ?? cloneProblem(of: name) ?? rebuildProblem(of: row)
+        if let trouble = secondPrimaryProblem(of: name, leader) ?? fullVolumeProblem(of: name) ?? cloneProblem(of: name)
+            ?? rebuildProblem(of: row)
             ?? rejoinProblem(of: name)
             ?? problem(withState: row)
         {
@@ -241,6 +237,15 @@ package struct Assessment: Sendable {
         return ClusterProblem(
             .memberUnreachable, on: name, shortLabel: "not responding", message: "\(name) is not responding.",
             advice: "Check that its node is up and patroni is running.", isSevere: true)
+    }
+
+    private func secondPrimaryProblem(of name: MemberName, _ leader: ClusterOverview.Row?) -> ClusterProblem? {
+        guard let leader, [name, leader.name].allSatisfy({ facts.responses[$0]?.acceptsWrites == true }) else {
+            return nil
+        }
+        return ClusterProblem(
+            .notStreaming, on: name, shortLabel: "second primary",
+            message: "\(name) is running as a primary without the leader lock.", advice: "", isSevere: true)
     }
 
     private func rebuildProblem(of row: ClusterOverview.Row) -> ClusterProblem? {
