@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 4dadfd29c2704c29
+# Rendered by scripts/render-charts from chart 0d2b29f210a913ee
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 4dadfd29c2704c29
+# Rendered by scripts/render-charts from chart 0d2b29f210a913ee
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1
