@@ -193,6 +193,9 @@ extension IntegrationTests {
         private func expectWarningsAboutIneffectiveChanges(on leader: TestMember) async throws {
             let edit = try await leader.control("edit-config --force -q -p work_mem=4G -p archive_command=cp")
             #expect("\(edit)".contains("invalid value") && "\(edit)".contains("ALTER SYSTEM"), "\(edit)")
+            try await eventually("the invalid value is a problem") {
+                try await leader.control("why -f json").output.contains(ProblemCode.invalidParameter.rawValue)
+            }
             let removal = try await leader.control("remove \(leader.name)")
             #expect(removal.status == 1 && "\(removal)".contains("is a member of cluster"), "\(removal)")
         }

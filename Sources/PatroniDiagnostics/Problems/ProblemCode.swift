@@ -45,6 +45,7 @@ package enum ProblemCode: String, Sendable, CaseIterable {
     case backup
     case slotUnusable = "slot-unusable"
     case invalidConfigurationFile = "invalid-configuration-file"
+    case invalidParameter = "invalid-parameter"
     case processSuspended = "process-suspended"
     case sessionsBlocked = "sessions-blocked"
     case serverError = "server-error"
@@ -129,6 +130,7 @@ extension ProblemCode {
         case .archivingFails: Entry(.warning, "WAL archiving fails or hangs.", "runbooks/full-disk.md")
         case .backup: Entry(.warning, "The built-in backups report a problem.", "backups.md")
         case .slotUnusable: Entry(.warning, "A slot is missing or unusable.", "operations.md#replication-slots")
+        case .invalidParameter: Entry(.warning, "A configured value is ignored or adjusted.", "changing-settings.md")
         case .invalidConfigurationFile: Entry(.warning, "A PostgreSQL file has an error.", "changing-settings.md")
         case .processSuspended: Entry(.warning, "A server process is stopped by a signal.", "problems.md#checks")
         case .sessionsBlocked: Entry(.warning, "A long transaction blocks sessions.", "problems.md#checks")

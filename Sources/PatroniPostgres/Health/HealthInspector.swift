@@ -123,7 +123,7 @@ final class HealthInspector {
         health.volumes = await reports
         health.problems += await unwritableDirectories(of: ServerFiles(settings))
         if isUp { health.problems += await suspendedProcesses() + recentErrors(in: settings.dataDirectory) }
-        health.problems += health.volumes.compactMap { $0.problem(on: name) }
+        health.problems += health.volumes.compactMap { $0.problem(on: name) } + invalidParameters
         if base.tracker.isRunning, status.running.map({ $0.isPrimary || $0.isStreaming }) != true {
             let directory = settings.dataDirectory
             health.serverError = await offPool { ServerLogFile.current(in: directory).tail()?.currentServerError }
@@ -136,6 +136,15 @@ final class HealthInspector {
         }
         health.limitsOfUpstream = await limitsOfUpstream(by: deadline)
         return health
+    }
+
+    private var invalidParameters: [ClusterProblem] {
+        base.instance.settings.parameters.pairs.compactMap { ParameterRules.warning(about: $0.key, value: $0.value) }
+            .map {
+                ClusterProblem(
+                    .invalidParameter, on: name, message: "A parameter of \(name) is not in effect: \($0).",
+                    advice: "Correct it in postgresql.parameters.")
+            }
     }
 
     private func suspendedProcesses() async -> [ClusterProblem] {

@@ -92,6 +92,10 @@ spec:
           {{- if or .Values.backups.enabled $wal.enabled }}
           [ -e /usr/local/bin/apply-databases ] || { echo 'backups and storage.wal require an image for chart 3.3.0 or later'; exit 1; }
           {{- end }}
+          {{- with .Values.postgresVersion }}
+          [ -d /usr/lib/postgresql/{{ . }} ] || [ -e /home/postgres/pgdata/pgroot/data/PG_VERSION ] ||
+            { echo "postgresVersion is {{ . }}, but the image has only these versions:" `ls /usr/lib/postgresql`; exit 1; }
+          {{- end }}
           mkdir -p /home/postgres/pgdata/pgroot
           [ ! -d /home/postgres/pgdata/pgroot/data ] || chmod 0700 /home/postgres/pgdata/pgroot/data
         terminationMessagePolicy: FallbackToLogsOnError
