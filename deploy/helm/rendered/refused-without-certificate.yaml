@@ -1,2 +1,2 @@
-# Rendered by scripts/render-charts from chart 0d2b29f210a913ee
+# Rendered by scripts/render-charts from chart 71cc86969c3fdb09
 # Refused: cannot generate the TLS certificate (tls.from: chart) without access to Kubernetes (helm template, Argo CD, --dry-run=client): each rendering would produce a new certificate. HINT: Set tls.from to secret (with tls.secretName), to cert-manager (with tls.issuer), or to none.
