@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 71cc86969c3fdb09
+# Rendered by scripts/render-charts from chart 8ea040d1e3cf76ab
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the

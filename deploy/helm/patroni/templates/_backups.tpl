@@ -42,6 +42,12 @@ keep_days: {{ $isInDays | ternary .keepFull (mul (sub .keepFull 1) .fullEveryDay
       archive_mode: 'on'
       archive_command: pgbackrest --stanza={{ $stanza }} archive-push "%p"
       archive_timeout: 60s
+    {{- $methods := concat (dig "postgresql" "create_replica_methods" list .Values.config) (dig "postgresql" "create_replica_methods" list .Values.dcs) }}
+    {{- if has "pgbackrest" $methods }}
+    pgbackrest:
+      command: env PGBACKREST_STANZA={{ $stanza }} /usr/local/bin/patroni-backup replica
+      keep_data: true
+    {{- end }}
   backup:
     manage_stanza: true
 {{- with .Values.backups.restore }}
