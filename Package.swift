@@ -15,7 +15,7 @@ let settings: [SwiftSetting] = [
 // `make release` says which commit it builds; a build that isn't told does without.
 let build = Context.environment["PATRONI_BUILD"].map { [CSetting.define("PATRONI_BUILD", to: "\"\($0)\"")] }
 
-// `make unit` builds only the pure modules and their tests, without optimization.
+// `make unit` builds only the pure modules and their tests.
 let isUnitBuild = Context.environment["PATRONI_UNIT_BUILD"] != nil
 
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
@@ -37,7 +37,7 @@ func module(_ name: String, _ dependencies: [Target.Dependency] = [], _ resource
 /// A small module that is optimized in debug builds too, because the tests spend much of their time in its loops over bytes.
 func optimizedModule(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target {
     let flags = SwiftSetting.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))
-    return .target(name: name, dependencies: dependencies, swiftSettings: settings + (isUnitBuild ? [] : [flags]))
+    return .target(name: name, dependencies: dependencies, swiftSettings: settings + [flags])
 }
 
 func executable(_ name: String, _ modules: Target.Dependency...) -> Target {
@@ -107,7 +107,9 @@ let package = Package(
         optimizedModule("PatroniPlatform", ["PatroniClusterModel", "CPlatform", "CFencer", logging, systemPackage]),
         module("PatroniPorts", ["PatroniConfiguration", "PatroniDiagnostics"]),
         optimizedModule("PatroniWAL", ["PatroniClusterModel"]),
-        optimizedModule("PatroniDiagnostics", ["PatroniHA"]),
+        // It is rebuilt after every change to a rule, which must be quick for `make unit`.
+        isUnitBuild
+            ? module("PatroniDiagnostics", ["PatroniHA"]) : optimizedModule("PatroniDiagnostics", ["PatroniHA"]),
         module("PatroniHA", ["PatroniClusterModel"]),
         optimizedModule("PatroniClusterModel", ["PatroniSupport"]),
         optimizedModule("PatroniSupport"),
