@@ -68,8 +68,8 @@ package struct BinDirectoryOverride: Sendable, Hashable {
 }
 
 extension LocalConfiguration {
-    /// Applies `match_data_version`, and then the `bin_dir` override, if any. This call blocks on disk I/O. patronictl passes `warns: false`, because
-    /// it runs no PostgreSQL binaries.
+    /// Applies `match_data_version`, and then the `bin_dir` override, if any. This call blocks on disk I/O.
+    /// patronictl passes `warns: false`, because it runs no PostgreSQL binaries.
     mutating func applyBinDirectoryOverride(warns: Bool) {
         func normalized(_ text: String) -> FilePath { text.isEmpty ? "" : PathResolutionContext.current.absolute(text) }
         guard let data = values.value(at: ["postgresql", "data_dir"])?.string.map(normalized) else { return }

@@ -153,7 +153,8 @@ package struct StopSupervision: Sendable, Hashable {
         if let stopTimeout, taken >= stopTimeout { return .primaryStopTimeoutExpired }
         if snapshot.isFrozen, taken >= Self.stallTimeout { return .processesFrozen }
         if snapshot.clientCount > 0, taken >= clientTimeout { return .clientsStillConnected }
-        // If PostgreSQL 15 or later receives the request while it restarts after a backend crash, it never signals its checkpointer.
+        // If PostgreSQL 15 or later receives the request while it restarts after a backend crash, it never signals its
+        // checkpointer.
         if let idleInRecoverySince, now - idleInRecoverySince >= clientTimeout { return .interruptedCrashRestart }
         // Stop waiting for a slow archiver. `pg_control` already shows "shut down", so an immediate shutdown loses
         // nothing.
