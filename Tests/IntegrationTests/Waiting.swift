@@ -28,9 +28,7 @@ func eventually<Value: Sendable>(
         if ContinuousClock.now > began + limit * min(10, Patience.crowd) {
             throw NeverHappened(what: what, within: limit, last: last)
         }
-        // Most checks start a process, so a long wait polls less often, unless the caller needs a short interval.
-        let slowdown = pause < .milliseconds(150) ? .zero : min((ContinuousClock.now - began) / 10, .milliseconds(600))
-        try await Task.sleep(for: max(pause, slowdown))
+        try await Task.sleep(for: pause)
     }
 }
 

@@ -38,7 +38,11 @@ extension RealSituation {
             try await stage.change("{\(strict)}")
             for member in [stage.pg2, stage.pg3] { try await member.killNode() }
         },
-        RealSituation("Writes blocked or rejected", "remote_apply with WAL replay paused on both standbys") { stage in
+        // The message includes the lag as soon as the members have published their LSNs.
+        RealSituation(
+            "Writes blocked or rejected", "remote_apply with WAL replay paused on both standbys",
+            [", so its queries": "…, so its queries"]
+        ) { stage in
             try await stage.change(
                 "{\(strict), \"postgresql\": {\"parameters\": {\"synchronous_commit\": \"remote_apply\"}}}")
             for member in [stage.pg2, stage.pg3] { try await member.sql("SELECT pg_wal_replay_pause()") }
