@@ -2,7 +2,6 @@
 
 import PatroniConfiguration
 import PatroniSupport
-import SystemPackage
 
 /// The additional host names for a database node's certificate.
 struct CertificateDNSNames: Sendable {
@@ -12,9 +11,7 @@ struct CertificateDNSNames: Sendable {
 
     /// Reads the node's configuration. There are no names while it is unreadable.
     init(of node: NodeRecord, _ layout: NodeLayout) {
-        let loader = ConfigurationLoader(path: layout.configurationDirectory.string, environment: [:])
-        let settings = node.unfinishedSetupPlan?.settings ?? (try? loader.load().values)
-        let value = node.role == .witness ? nil : settings?["certificate"]?["dns_names"]
+        let value = node.role == .witness ? nil : node.localSettings(layout)?["certificate"]?["dns_names"]
         let names = value.map { Setting.stringList(from: $0) ?? [$0.text()] } ?? []
         (valid, invalid) = (names.filter(Self.isValid), names.filter { !Self.isValid($0) })
     }

@@ -2,8 +2,10 @@
 // resume.
 
 import PatroniClusterModel
+import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 struct NodeRecord: Sendable, Equatable {
     enum Role: String, Sendable {
@@ -34,6 +36,12 @@ struct NodeRecord: Sendable, Equatable {
     var dataSourceArguments: [String]?
 
     var unfinishedSetupPlan: SetupPlan? { if case .settingUp(let plan) = stage { plan } else { nil } }
+
+    /// The node's local configuration, or the planned one during the setup. Nil if the files are unreadable or invalid.
+    func localSettings(_ layout: NodeLayout) -> JSONObject? {
+        let loader = ConfigurationLoader(path: layout.configurationDirectory.string, environment: [:])
+        return unfinishedSetupPlan?.settings ?? (try? loader.load().values)
+    }
 
     /// Reads the record. Returns nil if neither `init` nor `join` has been started on this node.
     static func read(_ layout: NodeLayout) throws(NodeError) -> NodeRecord? {

@@ -80,7 +80,6 @@ extension VirtualIPSettings {
     /// The settings of a node that `init` or `join` has set up, or is setting up. Nil if the node has no virtual IP or
     /// its configuration is invalid.
     static func of(_ node: NodeRecord, _ layout: NodeLayout) -> VirtualIPSettings? {
-        let loader = ConfigurationLoader(path: layout.configurationDirectory.string, environment: [:])
-        return (node.unfinishedSetupPlan?.settings ?? (try? loader.load().values)).flatMap { try? read($0) }
+        node.localSettings(layout).flatMap { try? read($0) }
     }
 }
