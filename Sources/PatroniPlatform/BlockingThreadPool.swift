@@ -10,6 +10,10 @@ final class BlockingThreadPool: Sendable {
     /// threads.
     static let shared = BlockingThreadPool(threadIdleTimeout: .seconds(12))
 
+    /// Receives each call first, and returns true if it will run the call itself. Tests in virtual time set it, because
+    /// their clock must not advance while a call runs on another thread.
+    let interceptor = Mutex<(@Sendable (_ call: @escaping @Sendable () -> Void) -> Bool)?>(nil)
+
     private struct State {
         var queuedCalls: [@Sendable () -> Void] = []
         /// The semaphores of the idle threads.
@@ -28,6 +32,7 @@ final class BlockingThreadPool: Sendable {
     var threadCount: Int { state.withLock { $0.threadCount } }
 
     func run(_ body: @escaping @Sendable () -> Void) {
+        if let intercept = interceptor.withLock({ $0 }), intercept(body) { return }
         let assignment = state.withLock { state -> WorkerAssignment in
             state.queuedCalls.append(body)
             if let semaphore = state.idleThreadSemaphores.popLast() { return .wake(semaphore) }

@@ -2,6 +2,7 @@
 // Facts: NEXT-004, NEXT-014, NEXT-015, NEXT-020, NEXT-021, NEXT-049 to NEXT-053, NEXT-058, NEXT-060.
 
 import PatroniSupport
+import TestSupport
 import Testing
 
 extension IntegrationTests {

@@ -1,6 +1,7 @@
 // What an operator does at a terminal: `patronictl top`, `config explain`, and a change that has to be confirmed.
 
 import Glibc
+import TestSupport
 import Testing
 
 @testable import PatroniSupport

@@ -1,6 +1,7 @@
 // Real backups of a manually configured cluster, with a failover that leaves WAL unarchived.
 
 import PatroniSupport
+import TestSupport
 import Testing
 
 extension IntegrationTests {

@@ -69,11 +69,11 @@ extension IntegrationTests {
             cluster.etcd?.daemon.send(SIGSTOP)
             try await cluster.run { cluster in
                 try member.start()
-                try await Task.sleep(for: .seconds(8))
-                #expect(member.isAgentRunning, "the agent must wait for its store")
+                try await eventually("the log names the DCS") {
+                    await member.agent?.log.contains("\(cluster.etcd?.port ?? 0)") == true
+                }
+                try await steadily("the agent waits for the DCS", for: .seconds(4)) { member.isAgentRunning }
                 #expect(try await !Shell.run("test -e \(member.dataDirectory)").succeeded)
-                let log = await member.agent?.log ?? ""
-                #expect(log.contains("\(cluster.etcd?.port ?? 0)"), "\(log)")
                 cluster.etcd?.daemon.send(SIGCONT)
                 try await cluster.waitForLeader(within: .seconds(60))
             }
@@ -137,14 +137,16 @@ extension IntegrationTests {
                         "/usr/bin/python3", "-m", "http.server", "--bind", "127.0.0.1", "--directory",
                         cluster.folder + "/", String(member.postgresPort),
                     ], logFile: "\(cluster.folder)/squatter.log")
-                try await Task.sleep(for: .seconds(1))
+                try await eventually("the port is taken") {
+                    try await Shell.run("curl -s 127.0.0.1:\(member.postgresPort)").succeeded
+                }
                 try member.start()
                 try await eventually("the agent answers") {
                     try await member.status(of: "/liveness") == 200 ? true : nil
                 }
-                try await Task.sleep(for: .seconds(5))
-                #expect(member.isAgentRunning)
-                #expect(try await member.status(of: "/primary") == 503)
+                try await steadily("the agent reports no primary", for: .seconds(5), every: .seconds(1)) {
+                    try await member.status(of: "/primary") == 503
+                }
                 try await squatter.end()
                 try await cluster.waitForLeader(within: .seconds(60))
                 #expect(try await member.sql("SELECT x FROM kept") == "1")
@@ -163,8 +165,9 @@ extension IntegrationTests {
             try await eventually("the log names the directory", within: .seconds(30)) {
                 await member.agent?.log.contains("\(cluster.folder)/closed") == true ? true : nil
             }
-            try await Task.sleep(for: .seconds(3))
-            #expect(try await Shell.check("ls -A \(cluster.folder)/closed") == "")
+            try await steadily("the directory is empty", for: .seconds(3), every: .seconds(1)) {
+                try await Shell.check("ls -A \(cluster.folder)/closed") == ""
+            }
             try await Janitor.release(cluster.folder)
         }
 
@@ -198,8 +201,9 @@ extension IntegrationTests {
                 let postmasters = await cluster.postmasters()
                 let etcd = try #require(cluster.etcd)
                 try await etcd.put("/service/batman/\(key)", #"{"not": [json"#)
-                try await Task.sleep(for: .seconds(4))
-                for member in cluster.members { #expect(member.isAgentRunning, "\(member.name) has ended") }
+                try await steadily("all agents are running", for: .seconds(4)) {
+                    cluster.members.allSatisfy(\.isAgentRunning)
+                }
                 #expect(await leader.isWritable, "the primary must go on")
                 #expect(await cluster.postmasters() == postmasters, "no PostgreSQL may be restarted")
                 if key == "config" || key == "initialize" { try await etcd.put("/service/batman/\(key)", before) }

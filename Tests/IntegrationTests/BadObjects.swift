@@ -2,6 +2,7 @@
 
 import Glibc
 import PatroniSupport
+import TestSupport
 import Testing
 
 extension IntegrationTests {
@@ -34,7 +35,9 @@ extension IntegrationTests {
                     try await api.annotate("configmaps", "\(scope)-failover", ["leader": nil, "scheduled_at": text])
                     try await api.annotate(
                         "configmaps", "\(scope)-leader", ["slots": text, "retain_slots": text, "optime": text])
-                    try await Task.sleep(for: .seconds(3))
+                    try await steadily("all agents are running", for: .seconds(3)) {
+                        cluster.members.allSatisfy(\.isAgentRunning)
+                    }
                 }
                 try await cluster.becomeHealthy()
                 #expect(try await cluster.waitForLeader() === leader)
@@ -81,10 +84,11 @@ extension IntegrationTests {
                         && log.contains("7000000000000000001")
                         ? true : nil
                 }
-                try await Task.sleep(for: .seconds(5))
+                try await steadily("the member accepts no writes", for: .seconds(5), every: .seconds(1)) {
+                    await !member.isWritable
+                }
                 #expect(try await api.get("endpoints", name) == before)
                 #expect(try await api.get("endpoints", cluster.scope) == leader)
-                #expect(await !member.isWritable)
                 try await api.annotate("endpoints", name, ["initialize": .some(own)])
                 if !member.isAgentRunning { try member.start() }
                 try await cluster.waitForLeader(within: .seconds(60))

@@ -1,5 +1,6 @@
 // One cluster of both programs: this one and Patroni 4.1.5, as during a migration.
 
+import TestSupport
 import Testing
 
 extension IntegrationTests {

@@ -2,6 +2,7 @@
 
 import PatroniHA
 import PatroniSupport
+import TestSupport
 import Testing
 
 extension IntegrationTests {

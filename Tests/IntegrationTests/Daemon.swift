@@ -4,6 +4,7 @@ import Glibc
 import PatroniPlatform
 import Synchronization
 import SystemPackage
+import TestSupport
 
 /// A started program, its output going to a log file.
 final class Daemon: Sendable {

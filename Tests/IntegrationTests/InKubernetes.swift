@@ -2,6 +2,7 @@
 
 import Glibc
 import KubernetesTestServer
+import TestSupport
 import Testing
 
 @testable import PatroniSupport
@@ -117,13 +118,15 @@ extension IntegrationTests {
                     tokens[member.name] = token
                     try await api.writeServiceAccount(of: member.name, token: token)
                 }
-                try await Task.sleep(for: .seconds(65))
+                try await steadily("all agents are running", for: .seconds(65), every: .seconds(1)) {
+                    cluster.members.allSatisfy(\.isAgentRunning)
+                }
                 for (name, token) in tokens { api.revokeTokens(of: name, but: token) }
                 let last = api.lastRequest
-                try await Task.sleep(for: .seconds(15))
-                let later = api.requests(after: last)
-                #expect(!later.isEmpty)
-                #expect(later.filter { $0.status == 401 }.isEmpty)
+                try await steadily("no request is rejected", for: .seconds(15), every: .seconds(1)) {
+                    !api.requests(after: last).contains { $0.status == 401 }
+                }
+                #expect(!api.requests(after: last).isEmpty)
                 let result = await writer.stop()
                 #expect(result.failures == 0, "\(result)")
                 #expect(try await leader.timeline() == timeline)

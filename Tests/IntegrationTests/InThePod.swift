@@ -2,6 +2,7 @@
 
 import Glibc
 import PatroniPlatform
+import TestSupport
 import Testing
 
 extension IntegrationTests {
@@ -31,7 +32,9 @@ extension IntegrationTests {
 
                 // PostgreSQL goes on without its agent, and the next one finds it.
                 let started = try await pod.member.sql("SELECT pg_postmaster_start_time()")
-                try await Task.sleep(for: .seconds(10))
+                try await steadily("the agent is running", for: .seconds(10), every: .seconds(1)) {
+                    try pod.agent(of: outermost.pid).pid == agent.pid
+                }
                 kill(agent.pid, SIGKILL)
                 try await eventually("the agent is started again") {
                     try pod.agent(of: outermost.pid).pid != agent.pid ? true : nil

@@ -4,6 +4,7 @@ import Glibc
 import PatroniPlatform
 import Synchronization
 import SystemPackage
+import TestSupport
 
 /// One implementation under test: how to start its agent and its control command.
 struct Implementation: Sendable, Hashable {

@@ -5,6 +5,7 @@
 
 import Glibc
 import PatroniSupport
+import TestSupport
 import Testing
 
 extension IntegrationTests {

@@ -1,5 +1,6 @@
 // `patronictl lost` from the kept WAL through the decoder process and the REST API to psql.
 
+import TestSupport
 import Testing
 
 @testable import PatroniSupport

@@ -1,5 +1,6 @@
 // One real major upgrade under writes, of a cluster that is set up as in production.
 
+import TestSupport
 import Testing
 
 extension IntegrationTests {

@@ -1,5 +1,6 @@
 // A WAL receiver that PostgreSQL does not restart after a change of primary_conninfo.
 
+import TestSupport
 import Testing
 
 extension IntegrationTests {

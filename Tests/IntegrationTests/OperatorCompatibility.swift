@@ -2,6 +2,7 @@
 
 import PatroniPlatform
 import SystemPackage
+import TestSupport
 import Testing
 
 extension IntegrationTests {

@@ -2,6 +2,7 @@
 
 import PatroniDiagnostics
 import PatroniSupport
+import TestSupport
 import Testing
 
 extension IntegrationTests {

@@ -3,6 +3,7 @@
 
 import Glibc
 import PatroniClusterModel
+import TestSupport
 import Testing
 
 @testable import PatroniSupport
@@ -91,7 +92,8 @@ extension IntegrationTests {
                 try await writer.start()
                 for _ in 0..<2 {
                     let dying = try await cluster.waitForLeader()
-                    try await Task.sleep(for: .seconds(2))
+                    let before = await writer.acknowledged.count
+                    try await eventually("rows on \(dying.name)") { await writer.hasWritten(after: before + 10) }
                     try await dying.killNode()
                     let leader = try await cluster.waitForLeader(otherThan: dying)
                     let count = await writer.acknowledged.count

@@ -1,6 +1,7 @@
 // Rebuilds a real replica from the backup repository, and prewarms it before a switchover.
 
 import PatroniSupport
+import TestSupport
 import Testing
 
 extension IntegrationTests {

@@ -1,5 +1,6 @@
 // One real restore of a cluster from a pgBackRest repository, and its undo, under writes.
 
+import TestSupport
 import Testing
 
 extension IntegrationTests {

@@ -1,5 +1,6 @@
 // Real rolling restarts of a cluster in strict synchronous mode, while a client is writing.
 
+import TestSupport
 import Testing
 
 extension IntegrationTests {

@@ -1,5 +1,6 @@
 // A switchover to a replica whose WAL receiver stalls, and the callbacks of routine operations.
 
+import TestSupport
 import Testing
 
 extension IntegrationTests {

@@ -2,6 +2,7 @@
 
 import Glibc
 import PatroniClusterModel
+import TestSupport
 import Testing
 
 extension IntegrationTests {

@@ -1,6 +1,7 @@
 // A PostgreSQL server that was run by hand becomes the first member of a cluster.
 // Facts: CFG-310, CFG-311, CFG-312, CFG-313, CFG-314, CFG-315, CFG-316, CFG-317.
 
+import TestSupport
 import Testing
 
 extension IntegrationTests {

@@ -1,6 +1,7 @@
 // A program in a terminal of its own, with a keyboard and a screen for the test.
 
 import Glibc
+import TestSupport
 import Testing
 
 /// `script` makes the terminal; a named pipe is its keyboard.

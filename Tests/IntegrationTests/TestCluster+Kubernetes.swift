@@ -3,6 +3,7 @@
 import Glibc
 import KubernetesTestServer
 import PatroniSupport
+import TestSupport
 
 extension TestCluster {
     static func startAPI(_ options: ClusterOptions, count: Int, folder: String) async throws -> any KubernetesAPI {

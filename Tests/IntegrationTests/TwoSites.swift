@@ -3,6 +3,7 @@
 
 import Glibc
 import PatroniClusterModel
+import TestSupport
 import Testing
 
 @testable import PatroniSupport

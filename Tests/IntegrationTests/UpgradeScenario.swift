@@ -1,6 +1,7 @@
 // A cluster of an older PostgreSQL version, a client that keeps writing to it, and the command that upgrades it.
 
 import PatroniClusterModel
+import TestSupport
 import Testing
 
 struct UpgradeScenario: Sendable {

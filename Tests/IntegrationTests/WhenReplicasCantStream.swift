@@ -1,5 +1,6 @@
 // A standby that receives no WAL from its upstream says why, and costs little while it waits.
 
+import TestSupport
 import Testing
 
 extension IntegrationTests {

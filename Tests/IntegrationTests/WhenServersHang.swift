@@ -1,6 +1,7 @@
 // Servers that are frozen rather than dead: nothing may wait for them, and they must do no harm when they thaw.
 
 import Glibc
+import TestSupport
 import Testing
 
 extension IntegrationTests {

@@ -3,6 +3,7 @@
 import Glibc
 import KubernetesTestServer
 import PatroniSupport
+import TestSupport
 import Testing
 
 extension IntegrationTests {
@@ -47,8 +48,9 @@ extension IntegrationTests {
                     await api.kill(node: node)
                     try await Task.sleep(for: .seconds(1))
                     api.list([1 - node])
-                    try await Task.sleep(for: .seconds(25))
-                    #expect(try await api.annotation("leader", of: "endpoints", cluster.scope) == leader.name)
+                    try await steadily("the leader keeps its lock", for: .seconds(25), every: .seconds(1)) {
+                        try await api.annotation("leader", of: "endpoints", cluster.scope) == leader.name
+                    }
                     let later = api.requests(
                         renewals, after: api.requests(renewals).last { $0.node == node }?.number ?? 0)
                     #expect(later.count > 5, "it goes on at the other one")
@@ -68,8 +70,9 @@ extension IntegrationTests {
                 }
                 try await unharmed(cluster) { leader in
                     await api.freeze(node: 0)
-                    try await Task.sleep(for: .seconds(35))
-                    #expect(try await leader.status(of: "/primary") == 200)
+                    try await steadily("the primary is healthy", for: .seconds(35), every: .seconds(2)) {
+                        try await leader.status(of: "/primary") == 200
+                    }
                     await api.thaw(node: 0)
                     try await cluster.becomeHealthy()
                 }
@@ -95,11 +98,15 @@ extension IntegrationTests {
         @Test func `rights are taken away and given back`() async throws {
             try await TestCluster.withTestAPI(InKubernetes.Lock.endpoints.options) { cluster, api in
                 // Missing rights for a moment, as during a change of roles or a start of the API server, do no harm.
-                try await unharmed(cluster) { _ in
+                try await unharmed(cluster) { leader in
                     api.take()
-                    try await Task.sleep(for: .seconds(2))
+                    try await steadily("the primary is healthy", for: .seconds(2), every: .seconds(1)) {
+                        try await leader.status(of: "/primary") == 200
+                    }
                     api.giveBack()
-                    try await Task.sleep(for: .seconds(6))
+                    try await steadily("the primary is healthy", for: .seconds(6), every: .seconds(1)) {
+                        try await leader.status(of: "/primary") == 200
+                    }
                 }
                 let leader = try await cluster.waitForLeader()
                 api.take("patch", "endpoints")
@@ -121,7 +128,7 @@ extension IntegrationTests {
                 try await replica.stop()
                 api.take()
                 try replica.start()
-                try await Task.sleep(for: .seconds(3))
+                try await steadily("the agent is running", for: .seconds(3)) { replica.isAgentRunning }
                 api.giveBack()
                 try await cluster.becomeHealthy()
             }

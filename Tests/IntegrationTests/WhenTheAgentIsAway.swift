@@ -2,6 +2,7 @@
 
 import Glibc
 import PatroniSupport
+import TestSupport
 import Testing
 
 extension IntegrationTests {

@@ -4,6 +4,7 @@
 import Glibc
 import PatroniSupport
 import Synchronization
+import TestSupport
 import Testing
 
 extension IntegrationTests {
@@ -37,11 +38,14 @@ extension IntegrationTests {
                 for member in cluster.members where member !== leader {
                     #expect(try await member.rest("GET", "/replica").json["failsafe_mode_is_active"]?.bool == true)
                 }
-                try await Task.sleep(for: .seconds(60))
-                #expect(try await leader.status(of: "/primary") == 200)
+                try await steadily("the primary is healthy", for: .seconds(60), every: .seconds(2)) {
+                    try await leader.status(of: "/primary") == 200
+                }
                 cluster.etcd?.daemon.send(SIGCONT)
                 try await cluster.becomeHealthy()
-                try await Task.sleep(for: .seconds(5))
+                try await steadily("the primary is healthy", for: .seconds(5), every: .seconds(1)) {
+                    try await leader.status(of: "/primary") == 200
+                }
                 let result = await writer.stop()
                 print("store frozen 60 s with failsafe mode: \(result)")
                 #expect(result.failures == 0)

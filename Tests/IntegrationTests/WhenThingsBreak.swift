@@ -46,7 +46,9 @@ extension IntegrationTests {
                 let postmaster = await leader.postmasterPID()
                 // A session that must survive: it would fail if its connection were cut.
                 async let session = leader.sql("SELECT 'still here' FROM pg_sleep(8)")
-                try await Task.sleep(for: .seconds(1))
+                try await eventually("the session is open") {
+                    try await leader.sql("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'") != "0"
+                }
                 if signal == SIGKILL {
                     try await leader.killAgent()
                     try await Task.sleep(for: .seconds(1))

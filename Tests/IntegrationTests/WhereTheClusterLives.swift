@@ -1,5 +1,6 @@
 // After an upgrade or an edited file a member looks for its cluster in the wrong place: it must not become a second primary.
 
+import TestSupport
 import Testing
 
 extension IntegrationTests {

@@ -7,6 +7,7 @@ import PatroniPlatform
 import PatroniSupport
 import Synchronization
 import SystemPackage
+import TestSupport
 
 struct TestClient: Sendable {
     let base: String
@@ -90,18 +91,15 @@ final class OpenWatch: Sendable {
         received.state.withLock { $0.text }.split(separator: "\n").compactMap { try? JSON.parse(String($0)) }
     }
 
-    /// Waits until there are so many events, or the watch ended, or time is over.
-    func waitForEvents(_ count: Int, seconds: Int = 100) async {
-        await wait(seconds: seconds) { self.events.count >= count || self.end != .open }
+    /// Waits until the watch has received `count` events, or has ended.
+    func waitForEvents(_ count: Int) async throws {
+        try await eventually("\(count) events", within: .seconds(100), every: .milliseconds(5)) {
+            events.count >= count || end != .open
+        }
     }
 
-    func waitForEnd(seconds: Int = 100) async -> WatchEnd {
-        await wait(seconds: seconds) { self.end != .open }
+    func waitForEnd() async throws -> WatchEnd {
+        try await eventually("the end of the watch", within: .seconds(100), every: .milliseconds(5)) { end != .open }
         return end
-    }
-
-    private func wait(seconds: Int, _ isReached: () -> Bool) async {
-        let deadline = ContinuousClock.now + .seconds(seconds)
-        while !isReached(), ContinuousClock.now < deadline { try? await Task.sleep(for: .milliseconds(5)) }
     }
 }

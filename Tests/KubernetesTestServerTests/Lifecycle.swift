@@ -50,12 +50,12 @@ struct Lifecycle {
 
     private func watched(_ exchange: Exchange, end: WatchEnd, _ harm: () async throws -> Void) async throws {
         let watch = try await client.watch(exchange.path)
-        await watch.waitForEvents(exchange.events?.count ?? 0)
+        try await watch.waitForEvents(exchange.events?.count ?? 0)
         #expect(
             watch.events.map { Comparison.essence($0, ignoring: ["resourceVersion"]) }
                 == (exchange.events ?? []).map { Comparison.essence($0, ignoring: ["resourceVersion"]) })
         try await harm()
-        #expect(await watch.waitForEnd() == end, "\(exchange.testDescription)")
+        #expect(try await watch.waitForEnd() == end, "\(exchange.testDescription)")
     }
 
     /// No answer at all: the connection is refused, reset or closed.

@@ -156,7 +156,7 @@ struct Replay {
             try await quietly(.patch, endpoints + "/probe-2", ["metadata": ["labels": ["cluster-name": "else"]]])
             try await quietly(.delete, endpoints + "/probe")
         }
-        await watch.waitForEvents(expected.count)
+        try await watch.waitForEvents(expected.count)
         // More than expected would come at once.
         try await Task.sleep(for: .milliseconds(50))
         let given = watch.events.map { Comparison.essence($0) }
@@ -167,7 +167,7 @@ struct Replay {
         }
         let isOver = exchange.json["end"]?.string == "ended by the server"
         #expect(
-            await watch.waitForEnd(seconds: isOver ? 100 : 0) == (isOver ? .proper : .open),
+            try await (isOver ? watch.waitForEnd() : watch.end) == (isOver ? .proper : .open),
             "\(exchange.testDescription)"
         )
     }

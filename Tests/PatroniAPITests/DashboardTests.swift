@@ -5,6 +5,7 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import PatroniAPI
@@ -47,7 +48,9 @@ import Testing
         try await withAPI { api in
             let began = Mutex(false)
             let watching = Task { try await Self.events(api, count: .max) { _ in began.withLock { $0 = true } } }
-            while !began.withLock({ $0 }) { await SystemClock().sleep(until: SystemClock().now + .milliseconds(10)) }
+            try await eventually("the first event", within: .seconds(60), every: .milliseconds(20)) {
+                began.withLock { $0 }
+            }
             let deadline = SystemClock().now + .seconds(120)
             await api.server.stop(by: deadline)
             #expect(SystemClock().now < deadline, "the server waited for the open event stream until its deadline")

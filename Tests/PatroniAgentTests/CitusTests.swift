@@ -37,7 +37,7 @@ private final class HeardNodes: CitusNodeTable {
     func reset() async { hear("forget") }
 }
 
-@Suite(.fewAtATime) struct CitusTests {
+@Suite(.inVirtualTime) struct CitusTests {
     /// A group with a primary, a standby that may be read from, one that may not, and one that doesn't run.
     private static func worker(_ leader: MemberName) -> Cluster {
         var cluster = Cluster()

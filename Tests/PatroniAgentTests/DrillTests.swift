@@ -6,7 +6,7 @@ import Testing
 @testable import PatroniClusterModel
 @testable import PatroniLoop
 
-@Suite("Failover drill", .fewAtATime) struct DrillTests {
+@Suite("Failover drill", .inVirtualTime) struct DrillTests {
     @Test func `the others find out by themselves, and the old primary follows the new one`() async throws {
         let rig = try await Rig()
         let (alpha, beta) = (try await rig.member("alpha"), try await rig.member("beta"))

@@ -9,7 +9,7 @@ import Testing
 @testable import PatroniClusterModel
 @testable import PatroniLoop
 
-@Suite(.fewAtATime) struct DynamicCopyTests {
+@Suite(.inVirtualTime) struct DynamicCopyTests {
     @Test func `a failed write of the copy is retried`() async throws {
         let rig = try await Rig()
         let alpha = try await rig.member("alpha")

@@ -11,7 +11,7 @@ import Testing
 @testable import PatroniLoop
 @testable import PatroniSupport
 
-@Suite(.fewAtATime) struct FailsafeTests {
+@Suite(.inVirtualTime) struct FailsafeTests {
     private func inFailsafeMode(
         _ body: (Rig, RigMember, RigMember) async throws -> Void
     ) async throws {
@@ -42,18 +42,13 @@ import Testing
             try await rig.eventually("both say so") {
                 [alpha, beta].allSatisfy { $0.status.current.isFailsafeActive(at: rig.time.now) }
             }
-            let end = rig.time.now + .seconds(60)
-            while rig.time.now < end {
-                guard await alpha.server.kind == .primary, await beta.server.kind == .standby else {
-                    Issue.record("the primary did not go on")
-                    break
-                }
-                // Load balancers must not drop anybody now.
+            try await steadily("alpha remains the only primary", for: .seconds(60)) {
+                // Load balancers must keep routing to both members.
                 let (leader, replica) = (alpha.status.current, beta.status.current)
                 #expect(HealthCheck(leader, now: rig.time.now).passes("/primary"))
                 #expect(HealthCheck(replica, now: rig.time.now).passes("/replica"))
                 #expect(HealthCheck(replica, now: rig.time.now).passes("/health"))
-                await rig.time.sleep(until: rig.time.now + .milliseconds(500))
+                return await (alpha.server.kind, beta.server.kind) == (.primary, .standby)
             }
             #expect(try await rig.leader == nil, "the store has forgotten the leader long ago")
             alpha.store.line = .healthy
@@ -68,13 +63,8 @@ import Testing
         try await inFailsafeMode { rig, alpha, beta in
             alpha.store.line = .silent
             try await rig.eventually("the key has run out") { try await rig.leader == nil }
-            let end = rig.time.now + .seconds(40)
-            while rig.time.now < end {
-                guard await alpha.server.kind == .primary, await beta.server.kind == .standby else {
-                    Issue.record("two primaries, or none")
-                    break
-                }
-                await rig.time.sleep(until: rig.time.now + .milliseconds(500))
+            try await steadily("alpha remains the only primary", for: .seconds(40)) {
+                await (alpha.server.kind, beta.server.kind) == (.primary, .standby)
             }
             #expect(await beta.probe.lastReason == .following(leader: "alpha"))
             rig.world.cutOff("beta")

@@ -12,7 +12,7 @@ import Testing
 @testable import PatroniClusterModel
 @testable import PatroniLoop
 
-@Suite(.fewAtATime) struct FirstContactTests {
+@Suite(.inVirtualTime) struct FirstContactTests {
     /// The agent that comes after a member's first one, which was killed.
     private func successor(of member: RigMember, in rig: Rig) async -> Agent {
         let next = Agent(ports: member.agent.ports, configuration: await member.agent.configuration)
@@ -31,7 +31,7 @@ import Testing
     }
 
     private func waitForNote(_ rig: Rig, _ member: RigMember, _ isSo: @Sendable (PersistedLease) -> Bool) async throws {
-        let (name, host) = (member.server.name, SystemHost())
+        let (name, host) = (member.server.name, SystemHost(time: rig.time))
         try await rig.eventually("the lease is noted for the next agent") {
             await host.loadLease(of: name, in: FilePath(rig.data(name))).map(isSo) ?? false
         }
@@ -98,7 +98,8 @@ import Testing
         try await rig.running(beta) {
             try await rig.eventually("both are in the map, and the next agent would know it") {
                 _ = await alpha.probe.runCycle()
-                let circle = await SystemHost().loadLease(of: "alpha", in: FilePath(rig.data("alpha")))?.failsafePeers
+                let circle = await SystemHost(time: rig.time).loadLease(of: "alpha", in: FilePath(rig.data("alpha")))?
+                    .failsafePeers
                 return circle?.keys.sorted() == ["beta"]
             }
             alpha.store.line = .silent

@@ -28,7 +28,7 @@ final class HeardGuard: LeaseGuard {
     func apply(_ watchdog: WatchdogSettings, _ settings: ClusterSettings) {}
 }
 
-@Suite struct GuardTests {
+@Suite(.inVirtualTime) struct GuardTests {
     @Test func `the limit is the lease, except in maintenance mode and after a clean end`() async throws {
         let rig = try await Rig()
         let heard = HeardGuard()

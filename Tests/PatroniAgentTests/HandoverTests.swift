@@ -9,7 +9,7 @@ import Testing
 
 @testable import PatroniLoop
 
-@Suite(.fewAtATime) struct HandoverTests {
+@Suite(.inVirtualTime) struct HandoverTests {
     private func withStalledCandidate(_ body: (Rig, RigMember, RigMember) async throws -> Void) async throws {
         let rig = try await Rig()
         let (alpha, beta) = (try await rig.member("alpha"), try await rig.member("beta"))

@@ -12,7 +12,7 @@ import Testing
 @testable import PatroniAgent
 @testable import PatroniLoop
 
-@Suite("Finding the cluster's home") struct HomeTests {
+@Suite("Finding the cluster's home", .inVirtualTime) struct HomeTests {
     private static let elsewhere: AlternateDCSLocation = {
         var cluster = Cluster()
         cluster.initialize = .inProgress

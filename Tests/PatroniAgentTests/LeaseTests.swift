@@ -10,7 +10,7 @@ import Testing
 @testable import PatroniHA
 @testable import PatroniLoop
 
-@Suite(.fewAtATime) struct LeaseTests {
+@Suite(.inVirtualTime) struct LeaseTests {
     private func until(_ member: RigMember) async -> Moment? {
         if case .held(let until) = await member.probe.lease.currentLease { until } else { nil }
     }
@@ -19,15 +19,10 @@ import Testing
         let rig = try await Rig()
         let alpha = try await rig.member("alpha")
         alpha.store.line = .slow(.seconds(3))
-        // On a crowded machine the store itself may be too slow for the first request.
-        try await rig.eventually("the key is alpha's") {
-            let began = rig.time.now
-            _ = await alpha.probe.perform(.acquireLeaderLock, because: .healthiestInLeaderRace)
-            guard let end = await until(alpha) else { return false }
-            let sent = end - .seconds(20)
-            #expect(sent >= began && sent <= rig.time.now - .seconds(3))
-            return true
-        }
+        let began = rig.time.now
+        _ = await alpha.probe.perform(.acquireLeaderLock, because: .healthiestInLeaderRace)
+        #expect(rig.time.now >= began + .seconds(3))
+        #expect(await until(alpha) == began + .seconds(20))
         await alpha.store.close()
     }
 

@@ -12,7 +12,7 @@ import Testing
 @testable import PatroniLoop
 @testable import PatroniSupport
 
-@Suite(.fewAtATime) struct LifeTests {
+@Suite(.inVirtualTime) struct LifeTests {
     @Test func `the first member creates the cluster and the second follows it`() async throws {
         let rig = try await Rig()
         let (alpha, beta) = (try await rig.member("alpha"), try await rig.member("beta"))

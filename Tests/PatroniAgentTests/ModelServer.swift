@@ -13,23 +13,6 @@ import TestSupport
 @testable import PatroniLoop
 @testable import PatroniPostgres
 
-/// Time that runs five times as fast, so that leases end while one waits; less on a crowded machine, where agents are late.
-/// All members share it.
-struct FastTime: TimeSource {
-    static let factor = max(1, Int64(5 / Patience.stretch))
-    private static let origin = SystemClock().now
-
-    var now: Moment {
-        let passed = (SystemClock().now - Self.origin).inNanoseconds
-        return Self.origin + .nanoseconds(passed * Self.factor)
-    }
-    var wallTime: WallTime { SystemClock().wallTime }
-    func sleep(until deadline: Moment) async {
-        let left = deadline - now
-        if left > .zero { try? await Task.sleep(for: left / Int(Self.factor)) }
-    }
-}
-
 /// The servers that can reach each other.
 final class World: Sendable {
     private let servers = Mutex<[MemberName: ModelServer]>([:])
@@ -84,7 +67,7 @@ actor ModelServer: AllServerCapabilities {
     nonisolated let changeEvents: AsyncStream<Void>
     private let exited: AsyncStream<Void>.Continuation
     private let world: World
-    private let time = FastTime()
+    private let time = VirtualTime.current
     private(set) var kind = Kind.stopped
     private var control: ControlState?
     private(set) var timeline: UInt32 = 1

@@ -22,7 +22,7 @@ final class HeardRecord: FlightRecording {
     var file: [UInt8] { Array(all.map { ((try? $0.encodedLine()) ?? "") + "\n" }.joined().utf8) }
 }
 
-@Suite(.fewAtATime) struct FlightRecordTests {
+@Suite(.inVirtualTime) struct FlightRecordTests {
     @Test func `a life is written down, quiet turns are not, and it replays to the same decisions`() async throws {
         let rig = try await Rig()
         let (first, second) = (HeardRecord(), HeardRecord())

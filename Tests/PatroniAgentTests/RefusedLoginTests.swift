@@ -29,13 +29,12 @@ import Testing
     }
 
     /// The reload takes PostgreSQL a moment.
-    private func eventually(_ database: LocalDatabase, _ isSo: (ServerStatus) -> Bool) async -> ServerStatus {
-        let end = time.now + .seconds(20)
-        while true {
+    private func status(of database: LocalDatabase, once isSo: (ServerStatus) -> Bool) async throws -> ServerStatus {
+        try await eventually("the reload takes effect") { () -> ServerStatus? in
             let status = await look(database)
-            if isSo(status) || time.now >= end { return status }
+            if isSo(status) { return status }
             await database.base.connections.closeAll()
-            await time.sleep(until: time.now + .milliseconds(50))
+            return nil
         }
     }
 
@@ -45,7 +44,7 @@ import Testing
         #expect(before.isPrimary && before.loginRefusal == nil)
 
         await use(["host replication all 127.0.0.1/32 trust"], lab)
-        let locked = await eventually(lab.database) { $0.loginRefusal != nil }
+        let locked = try await status(of: lab.database) { $0.loginRefusal != nil }
         #expect(locked.isPrimary)
         #expect(locked.loginRefusal?.cause == .hostBasedAuthentication)
         #expect(locked.loginRefusal?.message.contains("no pg_hba.conf entry") == true)
@@ -55,17 +54,17 @@ import Testing
 
         // Replication is refused as well: the control file still tells a primary.
         await use(["local all nobody trust"], lab)
-        #expect(await eventually(lab.database) { $0.loginRefusal != nil }.isPrimary)
+        #expect(try await status(of: lab.database) { $0.loginRefusal != nil }.isPrimary)
 
         await use(["local all all trust"], lab)
-        let open = await eventually(lab.database) { $0.loginRefusal == nil && $0.running != nil }
+        let open = try await status(of: lab.database) { $0.loginRefusal == nil && $0.running != nil }
         #expect(open.isPrimary && open.loginRefusal == nil)
 
         // A standby that refuses us tells by replication where it is, and is promoted without a login.
         try await lab.database.server.postmaster.stop(.fast, by: time.now + .seconds(60))
         try await lab.database.server.postmaster.start(.standby(.nobody), timeout: .seconds(60))
         await use(["host replication all 127.0.0.1/32 trust"], lab)
-        let standby = await eventually(lab.database) { $0.loginRefusal != nil }
+        let standby = try await status(of: lab.database) { $0.loginRefusal != nil }
         #expect(standby.running?.standby != nil)
         #expect(try #require(standby.running).position > position)
         let claim = TimelineIDReservation(currentTimeline: Timeline(1), in: nil, wasStandbyCluster: false)

@@ -9,6 +9,7 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 import SystemPackage
+import TestSupport
 import Testing
 
 @testable import PatroniAgent
@@ -46,7 +47,7 @@ struct RigNode: Sendable {
 
 final class Rig: Sendable {
     let world = World()
-    let time = FastTime()
+    let time = VirtualTime.current
     private let directory: String
     private let viewer: any DCSClient
 
@@ -129,7 +130,7 @@ final class Rig: Sendable {
         let ports = AgentPorts(
             time: time, dcs: store, server: ManagedServer(server), peers: ModelPeers(world: world),
             callbacks: callbacks,
-            logger: Self.logger, status: status, host: SystemHost())
+            logger: Self.logger, status: status, host: SystemHost(time: time))
         return RigNode(ports: ports, configuration: keeper, server: server, store: store, callbacks: callbacks)
     }
 
@@ -152,18 +153,13 @@ final class Rig: Sendable {
         #expect(outcome.isWritten)
     }
 
-    /// Waits until something is so; a failed test, not a hang, when it never is.
+    /// Polls `condition` at short intervals, which cost no real time.
     func eventually(
-        _ what: String, within limit: Duration = .seconds(100), at place: SourceLocation = #_sourceLocation,
-        _ isSo: () async throws -> Bool
+        _ what: String, within limit: Duration = .seconds(100), file: String = #fileID, line: Int = #line,
+        _ condition: () async throws -> Bool
     ) async throws {
-        let end = time.now + limit
-        while time.now < end {
-            if try await isSo() { return }
-            await time.sleep(until: time.now + .milliseconds(50))
-        }
-        Issue.record("never: \(what)", sourceLocation: place)
-        throw RigFailure(text: what)
+        try await TestSupport.eventually(
+            what, within: limit, every: .milliseconds(50), file: file, line: line, condition)
     }
 
     /// Runs the members' agents while `body` lasts, then ends them.

@@ -14,11 +14,11 @@ import Testing
 @testable import PatroniSimulation
 
 @Suite(.fewAtATime) struct ServerContractTests {
-    @Test func `the server of these tests`() async {
+    @Test(.inVirtualTime) func `the server of these tests`() async {
         let server = ModelServer("alpha", World())
         await server.place(.stopped, control: .shutDown)
         await server.trouble { $0.startTakes = .seconds(2) }
-        let contract = ServerContract(server: ManagedServer(server), time: FastTime(), startTakes: .seconds(2))
+        let contract = ServerContract(server: ManagedServer(server), time: VirtualTime.current, startTakes: .seconds(2))
         #expect(await contract.answer() == ServerContract.answers)
     }
 

@@ -17,15 +17,6 @@ import Testing
     private let time = SystemClock()
     private var soon: Moment { time.now + .seconds(100) }
 
-    private func eventually(_ what: String, _ isSo: () async throws -> Bool) async throws {
-        let end = soon
-        while time.now < end {
-            if try await isSo() { return }
-            await time.sleep(until: time.now + .milliseconds(50))
-        }
-        Issue.record("never: \(what)")
-    }
-
     @Test func `what ALTER SYSTEM has changed waits for a restart after a reload, and no longer`() async throws {
         let lab = try await OwnPostgres()
         let (database, cluster) = (lab.database, ClusterSettings())

@@ -9,7 +9,7 @@ import Testing
 @testable import PatroniLoop
 @testable import PatroniSupport
 
-@Suite(.fewAtATime) struct StandbyClusterTests {
+@Suite(.inVirtualTime) struct StandbyClusterTests {
     private static let elsewhere = #", "standby_cluster": {"host": "elsewhere"}"#
 
     @Test func `the first member copies the remote and leads as a standby, the second follows it`() async throws {

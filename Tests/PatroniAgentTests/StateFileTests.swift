@@ -13,7 +13,7 @@ import Testing
 @testable import PatroniAgent
 @testable import PatroniLoop
 
-@Suite(.fewAtATime) struct StateFileTests {
+@Suite(.inVirtualTime) struct StateFileTests {
     /// Nil stands for a file that cannot be read.
     private static let damagedContents = [nil, "", #"{"owner":"shop/alpha","member":"alpha"}"#, #"{"owner":"sh"#]
 
@@ -67,11 +67,12 @@ import Testing
             }
         }
     }
+}
 
+@Suite struct SlowStateFileTests {
     @Test func `a state file is read even if the disk is slow`() async throws {
-        let rig = try await Rig()
-        let directory = FilePath(rig.data("alpha"))
-        try FileTree.create(directory, mode: 0o700)
+        let directory = FilePath(String(cString: try #require(mkdtemp(strdup("/tmp/state-XXXXXX")))))
+        defer { try? FileTree.remove(directory) }
         let seal = Seal(leader: "beta", takeoverListVersion: KeyVersion("7"))
         // Opening a named pipe blocks until it has a writer.
         let file = directory.appending("patroni.seal")

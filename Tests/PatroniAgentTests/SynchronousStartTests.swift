@@ -10,7 +10,7 @@ import Testing
 @testable import PatroniLoop
 @testable import PatroniSupport
 
-@Suite(.fewAtATime) struct SynchronousStartTests {
+@Suite(.inVirtualTime) struct SynchronousStartTests {
     /// alpha has led before, and nobody was synchronous when it last looked.
     private func leader(of rig: Rig) async throws -> RigMember {
         let alpha = try await rig.member("alpha")
@@ -26,7 +26,8 @@ import Testing
 
     private func write(_ standbys: [MemberName], _ alpha: RigMember, over version: KeyVersion?) async -> WriteOutcome {
         await alpha.store.writeSync(
-            SyncState(leader: "alpha", standbys: standbys), ifVersion: version, by: FastTime().now + .seconds(20))
+            SyncState(leader: "alpha", standbys: standbys), ifVersion: version,
+            by: VirtualTime.current.now + .seconds(20))
     }
 
     @Test func `a list whose writing got no answer can't land once a primary starts without it`() async throws {

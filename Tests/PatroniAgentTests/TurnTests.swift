@@ -11,7 +11,7 @@ import Testing
 
 @testable import PatroniLoop
 
-@Suite(.fewAtATime) struct TurnTests {
+@Suite(.inVirtualTime) struct TurnTests {
     @Test func `a server whose look hangs neither holds up the turn nor costs the key`() async throws {
         let rig = try await Rig()
         let alpha = try await rig.member("alpha")
@@ -167,7 +167,10 @@ import Testing
             try await rig.eventually("it wakes beta") { await beta.probe.wakeUpCause == .dcsChanged }
         }
     }
+}
 
+/// These races need several threads, so they run in real time.
+@Suite struct WakeUpSignalTests {
     @Test func `no wake-up is lost, and none comes from an earlier alarm`() async throws {
         let wakeUps = WakeUpSignal()
         let time = SystemClock()

@@ -7,7 +7,7 @@ import Testing
 @testable import PatroniLoop
 @testable import PatroniSupport
 
-@Suite(.fewAtATime) struct UnconfirmedChangesTests {
+@Suite(.inVirtualTime) struct UnconfirmedChangesTests {
     /// Writes `ttl: 40` as `patronictl edit-config --confirm` does, to be confirmed within an hour.
     private func change(_ rig: Rig) async throws {
         let old = try #require(try await rig.cluster().configuration).values

@@ -20,7 +20,7 @@ enum Line: Sendable {
 
 final class UnreliableStore: DCSClient {
     private let store: any DCSClient
-    private let time = FastTime()
+    private let time = VirtualTime.current
     private let state = Mutex(Line.healthy)
     private let server: ModelServer
     private let released = Mutex<[ModelServer.Kind]>([])

@@ -49,7 +49,7 @@ private struct Leashed: LeaseGuard {
     }
 }
 
-@Suite("Watchdog") struct WatchdogTests {
+@Suite("Watchdog", .inVirtualTime) struct WatchdogTests {
     let directory: String
     let pipe: WatchdogPipe
     let start = Moment(nanoseconds: 1_000_000_000_000)

@@ -40,18 +40,15 @@ final class ConsulAgent: Sendable {
               -disable-host-node-id -config-file \(root)/settings.hcl
             """)
         let http = try HTTPTransport()
-        let end = SystemClock().now + .seconds(100)
-        while SystemClock().now < end {
-            var request = HTTPRequest(.put, "http://\(endpoint)/v1/kv/ready", body: Array("yes".utf8))
-            if let token { request.headers.append(("X-Consul-Token", token)) }
-            let answer = try? await http.send(request, by: SystemClock().now + .seconds(10))
-            if answer?.status == 200 { return }
-            try await Task.sleep(for: .milliseconds(50))
+        var request = HTTPRequest(.put, "http://\(endpoint)/v1/kv/ready", body: Array("yes".utf8))
+        if let token { request.headers.append(("X-Consul-Token", token)) }
+        let log = FilePath("\(root)/log")
+        try await eventually(
+            "Consul is ready\n\((try? FileReading.text(log)) ?? "")", within: .seconds(100), every: .milliseconds(50)
+        ) {
+            try await http.send(request, by: SystemClock().now + .seconds(10)).status == 200
         }
-        throw NotStarted(log: (try? FileReading.text(FilePath("\(root)/log"))) ?? "")
     }
-
-    struct NotStarted: Error { var log: String }
 
     deinit {
         close(open("\(root)/done", O_CREAT | O_WRONLY, 0o600))

@@ -35,19 +35,17 @@ import Testing
             "api_url": "http://10.0.0.1:8008/patroni",
         ]
         /// As a member does: nothing is new, the session is renewed.
-        func isRegistered() async throws -> Bool {
-            for _ in 0..<600 {
+        func publishUntilRegistered() async throws {
+            try await eventually("the service is registered", within: .seconds(60)) { () -> Bool in
                 #expect(await store.publishMember(value, by: bench.soon()).isWritten)
-                if try await agent.ask("agent/services").object?["\(bench.scope)/a"] != nil { return true }
-                await bench.pause(0.1)
+                return try await agent.ask("agent/services").object?["\(bench.scope)/a"] != nil
             }
-            return false
         }
-        #expect(try await isRegistered())
+        try await publishUntilRegistered()
         // As if it had been started without its volume.
         _ = try await put(agent, "agent/service/deregister/\(bench.scope)/a")
         #expect(try await agent.ask("agent/services").object?["\(bench.scope)/a"] == nil)
-        #expect(try await isRegistered())
+        try await publishUntilRegistered()
         await store.close()
     }
 

@@ -6,6 +6,7 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import TestSupport
 import Testing
 
 @testable import PatroniClusterModel
@@ -37,7 +38,7 @@ import Testing
         #expect(try await put(agent, key + theirs, "theirs").contains("true"))
         #expect(await ours.acquireLeader(by: bench.soon()) == .lostTo("theirs"))
         _ = try await put(agent, "session/destroy/\(theirs)", "")
-        #expect(try await bench.sees(ours) { $0.leader == nil })
+        try await bench.waitUntil(ours) { $0.leader == nil }
 
         #expect(await ours.acquireLeader(by: bench.soon()).outcome == .held)
         #expect(try await put(agent, key + patroniSession(agent), "theirs").contains("false"))
@@ -59,13 +60,10 @@ import Testing
         let (leader, replica) = (try await bench.store("a", ttl: .seconds(2)), try await bench.store("b"))
         let sent = SystemClock().now
         #expect(await leader.acquireLeader(by: bench.soon()) == .held(for: .seconds(2)))
-        while try await replica.readLatestCluster(by: bench.soon()).leader != nil,
-            SystemClock().now < sent + .seconds(60)
-        {
-            await bench.pause(0.02)
+        try await eventually("the leader key expires", within: .seconds(60), every: .milliseconds(20)) {
+            try await replica.readLatestCluster(by: bench.soon()).leader == nil
         }
         #expect(SystemClock().now >= sent + .seconds(2))
-        #expect(try await replica.readLatestCluster(by: bench.soon()).leader == nil)
         await leader.close()
         await replica.close()
     }
@@ -96,25 +94,23 @@ import Testing
             ]
             #expect(await store.publishMember(value, by: bench.soon()).isWritten)
         }
-        func isSoon(_ check: (JSON?) -> Bool) async throws -> Bool {
-            for _ in 0..<600 {
-                if check(try await service()) { return true }
-                await bench.pause(0.1)
+        func waitForService(_ check: (JSON?) -> Bool) async throws {
+            try await eventually("the service is updated", within: .seconds(60), every: .milliseconds(100)) {
+                check(try await service())
             }
-            return false
         }
         await publish("replica")
-        #expect(try await isSoon { $0?["Tags"] == ["blue", "replica"] })
+        try await waitForService { $0?["Tags"] == ["blue", "replica"] }
         #expect(try await service()?["Address"] == "10.0.0.1")
         #expect(try await service()?["Port"] == 5433)
         await publish("primary")
-        #expect(try await isSoon { $0?["Tags"] == ["blue", "primary", "master"] })
+        try await waitForService { $0?["Tags"] == ["blue", "primary", "master"] }
 
         settings.serviceTags = ["green"]
         #expect(await DCSFactory.reloadCredentials(of: store, .consul(settings), by: bench.soon()) == nil)
-        #expect(try await isSoon { $0?["Tags"] == ["green", "primary", "master"] })
+        try await waitForService { $0?["Tags"] == ["green", "primary", "master"] }
         await publish("primary", "stopped")
-        #expect(try await isSoon { $0 == nil })
+        try await waitForService { $0 == nil }
         await store.close()
     }
 

@@ -170,9 +170,9 @@ enum Etcd3SettingsForTests {
         let news = NewsReader(b)
         for _ in 0..<3 {
             #expect(await a.acquireLeader(by: bench.soon()).outcome == .held)
-            #expect(await news.heard(.leader("a")))
+            try await news.wait(for: .leader("a"))
             #expect(await a.releaseLeader(position: nil, by: bench.soon()).isWritten)
-            #expect(await news.heard(.leader(nil)))
+            try await news.wait(for: .leader(nil))
             news.clear()
         }
         await a.close()

@@ -36,7 +36,7 @@ import Testing
             #expect(
                 await a.writeFailover(FailoverRequest(leader: "a", candidate: nil), ifVersion: nil, by: bench.soon())
                     .isWritten)
-            #expect(await news.heard(.failoverKey))
+            try await news.wait(for: .failoverKey)
             if signal == SIGKILL { try servers.start(number) } else { servers.end(number, SIGCONT) }
             try await servers.waitUntilHealthy(number)
             #expect(await a.renewLeader(by: bench.briefly(8)).outcome == .held)
@@ -122,7 +122,7 @@ import Testing
         #expect(try await b.readCluster(by: bench.soon()).leader?.name == "a")
         #expect(await a.renewLeader(by: bench.soon()).outcome == .held)
         #expect(await a.releaseLeader(position: nil, by: bench.soon()).isWritten)
-        #expect(await news.heard(.leader(nil)))
+        try await news.wait(for: .leader(nil))
         await a.close()
         await b.close()
     }
@@ -143,10 +143,10 @@ import Testing
         let revision = try #require(EtcdHeader(answer["header"])?.revision)
         try await servers.call("kv/compaction", ["revision": .string(String(revision))])
         await backend.startWatch()
-        #expect(await news.heard(.eventsMissed))
+        try await news.wait(for: .eventsMissed)
         #expect(try await b.readCluster(by: bench.soon()).configuration?.values == ["n": 4])
         _ = await a.writeConfiguration(["n": 9], ifVersion: nil, by: bench.soon())
-        #expect(await news.heard(.configurationKey))
+        try await news.wait(for: .configurationKey)
         await a.close()
         await b.close()
     }
@@ -170,7 +170,7 @@ import Testing
         #expect(
             await good.writeFailover(FailoverRequest(leader: "a", candidate: nil), ifVersion: nil, by: bench.soon())
                 .isWritten)
-        #expect(await news.heard(.failoverKey))
+        try await news.wait(for: .failoverKey)
         for credentials in [Credentials(username: "root", password: "wrong"), nil] {
             let bad = try await store(credentials)
             let deadline = bench.soon()

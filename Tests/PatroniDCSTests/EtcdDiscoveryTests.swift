@@ -30,8 +30,9 @@ import Testing
                 + " --listen-address=127.0.0.1 --bind-interfaces --user= " + hosts.joined(separator: " "))
         defer { server.end(9) }
         let find: EtcdDiscovery.Resolver = { SRVRecord.find($0, nameServerPort: port) }
-        let end = SystemClock().now + .seconds(60)
-        while find("_ready._tcp.here").isEmpty, SystemClock().now < end { try await Task.sleep(for: .milliseconds(20)) }
+        try await eventually("dnsmasq responds", within: .seconds(60), every: .milliseconds(20)) {
+            !find("_ready._tcp.here").isEmpty
+        }
         try await body(find)
     }
 

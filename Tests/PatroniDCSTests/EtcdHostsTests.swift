@@ -5,6 +5,7 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
+import TestSupport
 import Testing
 
 @testable import PatroniDCS
@@ -42,8 +43,9 @@ import Testing
         _ = try await gateway.call("kv/range", ["key": "eA=="], by: time.now + .seconds(60))
         try etcd.start(1)
         let local = "http://127.0.0.1:\(endpoints[1].port)"
-        for _ in 0..<600 where await gateway.hosts.currentURL != local { await bench.pause(0.1) }
-        #expect(await gateway.hosts.currentURL == local)
+        try await eventually("the local server is selected", within: .seconds(60), every: .milliseconds(100)) {
+            await gateway.hosts.currentURL == local
+        }
         await gateway.close()
     }
 

@@ -107,14 +107,18 @@ import Testing
         // The job that gives the key away is called off while its request is on the way.
         proxy.lose(next: "/v3/kv/txn", arriving: .seconds(1))
         let release = Task { await a.releaseLeader(position: nil, by: bench.soon(30)) }
-        while proxy.isWaiting { await bench.time.sleep(until: bench.soon(0.02)) }
+        try await eventually("the proxy holds the request", within: .seconds(60), every: .milliseconds(20)) {
+            !proxy.isWaiting
+        }
         release.cancel()
         #expect(await release.value.isUnknown)
         // The key becomes free by another hand, and is won again.
         let b = try await bench.store("a", ttl: .seconds(30))
         #expect(await b.releaseLeader(position: nil, by: bench.soon()).isWritten)
         #expect(await a.acquireLeader(by: bench.soon()).outcome == .held)
-        while proxy.lost == 0 { await bench.time.sleep(until: bench.soon(0.02)) }
+        try await eventually("the delayed request has arrived", within: .seconds(60), every: .milliseconds(20)) {
+            proxy.lost > 0
+        }
         #expect(try await a.readCluster(by: bench.soon()).leader?.name == "a")
         await a.close()
         await b.close()

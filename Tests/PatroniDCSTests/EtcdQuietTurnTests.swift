@@ -30,7 +30,9 @@ import Testing
             for store in [leader, replica] {
                 _ = try await store.readCluster(by: bench.soon())
                 let backend = try #require((store as? PathBasedDCSClient)?.backend as? SessionKeyBackend)
-                while await !backend.isWatchOpen { await bench.pause(0.01) }
+                try await eventually("the watch is open", within: .seconds(60), every: .milliseconds(10)) {
+                    await backend.isWatchOpen
+                }
             }
             // The first turns write what is new.
             for _ in 0..<2 { try await turn() }
@@ -99,7 +101,7 @@ import Testing
         // And the stream is made anew.
         let request = FailoverRequest(leader: "a", candidate: nil)
         #expect(await pair.leader.writeFailover(request, ifVersion: nil, by: bench.soon()).isWritten)
-        #expect(await news.heard(.failoverKey))
+        try await news.wait(for: .failoverKey)
         // Whatever decides who leads doesn't wait for that.
         await backend.deafen()
         #expect(await pair.leader.writeConfiguration(["n": 2], ifVersion: nil, by: bench.soon()).isWritten)
@@ -131,7 +133,9 @@ import Testing
             logger: logger)
         let store = PathBasedDCSClient(backend, member: "b")
         _ = try await store.readCluster(by: time.now + .seconds(60))
-        while await !backend.isWatchOpen { await bench.pause(0.01) }
+        try await eventually("the watch is open", within: .seconds(60), every: .milliseconds(10)) {
+            await backend.isWatchOpen
+        }
         _ = try await store.readCluster(by: time.now + .seconds(60))
         await backend.deafen()
         #expect(await other.writeConfiguration(["n": 1], ifVersion: nil, by: bench.soon()).isWritten)

@@ -29,21 +29,23 @@ import Testing
         // By events, not by reads: what was read is never gone back behind.
         let news = try await bench.listen(to: listener, and: old)
         await write(40, old, bench)
-        #expect(try await bench.sees(listener) { $0.configuration?.values == ["n": 39] })
+        try await bench.waitUntil(listener) { $0.configuration?.values == ["n": 39] }
         await old.close()
         try await servers.killAndWait(0)
         _ = try DetachedProcess.start("/bin/rm", ["-rf", "\(servers.servers[0].directory)/data"], environment: [:])
-        while FileReading.exists(FilePath("\(servers.servers[0].directory)/data")) { await bench.pause(0.02) }
+        try await eventually("the data directory is removed", within: .seconds(60), every: .milliseconds(20)) {
+            !FileReading.exists(FilePath("\(servers.servers[0].directory)/data"))
+        }
         try servers.start(0)
         try await servers.waitUntilHealthy(0)
 
         let new = try await bench.store("new")
         #expect(await new.acquireLeader(by: bench.soon()).isHeld)
         await write(12, new, bench)
-        #expect(try await bench.sees(listener) { $0.leader?.name == "new" && $0.configuration?.values == ["n": 11] })
+        try await bench.waitUntil(listener) { $0.leader?.name == "new" && $0.configuration?.values == ["n": 11] }
         news.clear()
         #expect(await new.releaseLeader(position: nil, by: bench.soon()).isWritten)
-        #expect(await news.heard(.leader(nil)))
+        try await news.wait(for: .leader(nil))
         await new.close()
         await listener.close()
     }

@@ -86,17 +86,15 @@ final class EtcdServers: @unchecked Sendable {
 
     func waitUntilHealthy(_ number: Int) async throws {
         let http = try HTTPTransport(tls: settings.tls)
-        let end = SystemClock().now + .seconds(100)
-        while SystemClock().now < end {
-            let answer = try? await http.send(
-                HTTPRequest(.get, servers[number].url + "/health"), by: SystemClock().now + .seconds(10))
-            if answer?.text.contains("true") == true { return }
-            try await Task.sleep(for: .milliseconds(50))
+        let log = FilePath("\(servers[number].directory)/log")
+        try await eventually(
+            "etcd is healthy\n\((try? FileReading.text(log)) ?? "")", within: .seconds(100), every: .milliseconds(50)
+        ) {
+            try await http.send(
+                HTTPRequest(.get, servers[number].url + "/health"), by: SystemClock().now + .seconds(10)
+            ).text.contains("true")
         }
-        throw NotStarted(log: (try? FileReading.text(FilePath("\(servers[number].directory)/log"))) ?? "")
     }
-
-    struct NotStarted: Error { var log: String }
 
     /// A call of etcd's own, past the code under test.
     @discardableResult

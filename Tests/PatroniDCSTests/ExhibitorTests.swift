@@ -73,9 +73,9 @@ private final class ExhibitorStandIn: Sendable {
         // It has nothing to say, and is asked all the same.
         exhibitor.name(nil)
         let questions = exhibitor.questions
-        while exhibitor.questions < questions + 2 {
+        try await eventually("two more requests to Exhibitor", every: .milliseconds(50)) { () -> Bool in
             #expect(await store.renewLeader(by: bench.soon()).outcome == .held)
-            await bench.pause(0.05)
+            return exhibitor.questions >= questions + 2
         }
         await exhibitor.stop()
         #expect(await store.renewLeader(by: bench.soon()).outcome == .held)

@@ -43,7 +43,7 @@ import Testing
         let (bench, server, a) = try await leading(kind)
         // A Lease's EndpointSlice follows its lock.
         let slices = RequestPattern(method: "PATCH", resource: "endpointslices")
-        for _ in 0..<600 where kind == .lease && server.requests(slices).isEmpty { await bench.pause(0.1) }
+        try await eventually("the slice is patched") { kind != .lease || !server.requests(slices).isEmpty }
         await bench.pause(0.5)
         for number in 5..<8 {
             let before = server.lastRequest
@@ -101,9 +101,9 @@ import Testing
         let news = try await bench.listen(to: b, and: a)
         server.compact()
         server.expireWatches()
-        #expect(await news.heard(.eventsMissed))
+        try await news.wait(for: .eventsMissed)
         _ = await a.writeFailover(FailoverRequest(leader: "a", candidate: nil), ifVersion: nil, by: bench.soon())
-        #expect(await news.heard(.failoverKey))
+        try await news.wait(for: .failoverKey)
         await a.close()
         await b.close()
     }
@@ -111,12 +111,11 @@ import Testing
     @Test func theLeaderTakesItsLabelOffAPodThatDoesNotLead() async throws {
         let (bench, server, a) = try await leading()
         try server.addPod("dead", address: "10.77.0.12", labels: ["role": "primary"])
-        for _ in 0..<600 where try server.label("role", ofPod: "dead") != nil {
+        try await eventually("the stale label is removed", within: .seconds(60)) { () -> Bool in
             _ = try await a.readCluster(by: bench.soon())
             _ = await a.publishMember(["state": "running", "role": "primary"], by: bench.soon())
-            await bench.pause(0.1)
+            return try server.label("role", ofPod: "dead") == nil
         }
-        #expect(try server.label("role", ofPod: "dead") == nil)
         #expect(try server.label("role", ofPod: "a") == "primary")
         await a.close()
     }
@@ -187,7 +186,7 @@ import Testing
         #expect(try address() == "10.77.0.11")
         try server.patch("endpoints", bench.scope, ["subsets": []])
         #expect(try address() == nil)
-        #expect(await news.heard(.leader("a"), within: 5))
+        try await news.wait(for: .leader("a"), within: 5)
         #expect(await a.renewLeader(by: bench.soon()).outcome == .held)
         #expect(try address() == "10.77.0.11")
         await a.close()
@@ -196,8 +195,7 @@ import Testing
     @Test func aLeaseLeadsItsServiceToTheLeader() async throws {
         let (bench, server, a) = try await leading(.lease)
         let slice = "\(bench.scope)-leader-ipv4"
-        for _ in 0..<600 where try server.get("endpointslices", slice) == nil { await bench.pause(0.1) }
-        let found = try #require(try server.get("endpointslices", slice))
+        let found = try await eventually("the slice exists") { try server.get("endpointslices", slice) }
         #expect(found["endpoints"]?.array?.first?["addresses"] == ["10.77.0.11"])
         #expect(found["metadata"]?["labels"]?["kubernetes.io/service-name"] == .string(bench.scope))
         let lease = try #require(try server.get("leases", "\(bench.scope)-leader"))
@@ -214,13 +212,11 @@ import Testing
         func address() throws -> JSON? {
             try server.get("endpointslices", slice)?["endpoints"]?.array?.first?["addresses"]
         }
-        for _ in 0..<600 where try address() != ["10.77.0.11"] { await bench.pause(0.1) }
-        #expect(try address() == ["10.77.0.11"])
+        try await eventually("the slice has the address") { try address() == ["10.77.0.11"] }
         try server.patch("endpointslices", slice, ["endpoints": [["addresses": ["10.77.0.12"]]]])
         #expect(try address() == ["10.77.0.12"])
         #expect(await a.acquireLeader(by: bench.soon()).outcome == .held)
-        for _ in 0..<600 where try address() != ["10.77.0.11"] { await bench.pause(0.1) }
-        #expect(try address() == ["10.77.0.11"])
+        try await eventually("the address is restored") { try address() == ["10.77.0.11"] }
         await a.close()
     }
 
@@ -312,7 +308,9 @@ import Testing
         let call = KubernetesRequest(path: KubernetesResource.pods.path(server.namespace))
         let deadline = soon()
         let slow = Task { try await gateway.call(call, by: deadline) }
-        for _ in 0..<20000 where server.timesMet(fault) == 0 { try await Task.sleep(for: .milliseconds(2)) }
+        try await eventually("the request has arrived", within: .seconds(60), every: .milliseconds(2)) {
+            server.timesMet(fault) > 0
+        }
         await gateway.refreshServers(ifOlderThan: .zero, by: soon())
         let chosen = try #require(await gateway.servers.current.addressOverride)
         _ = try await slow.value

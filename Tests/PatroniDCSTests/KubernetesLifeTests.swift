@@ -72,12 +72,12 @@ import Testing
         for store in [a, b] {
             #expect(await store.publishMember(["state": "running", "role": "replica"], by: bench.soon()).isWritten)
         }
-        #expect(try await bench.sees(a) { $0.members.count == 2 })
+        try await bench.waitUntil(a) { $0.members.count == 2 }
         await b.close()
         for name in ["a", "b"] {
             try server.patch("pods", name, ["status": ["conditions": [["type": "Ready", "status": "False"]]]])
         }
-        #expect(try await bench.sees(a) { $0.members.map(\.name) == ["a"] })
+        try await bench.waitUntil(a) { $0.members.map(\.name) == ["a"] }
         await a.close()
     }
 

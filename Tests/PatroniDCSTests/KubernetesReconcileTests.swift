@@ -31,14 +31,12 @@ struct KubernetesReconcileTests {
             #expect(await store.acquireLeader(by: bench.soon()).outcome == .held)
         }
 
-        /// Polls for up to 30 s, and renews the leader lock in between if `renewing`.
-        func eventually(renewing: Bool = false, _ condition: () async throws -> Bool) async throws -> Bool {
-            for _ in 0..<1000 {
-                if try await condition() { return true }
-                if renewing { _ = await store.renewLeader(by: bench.soon()) }
-                await bench.pause(0.03)
+        func renewLeaderLock(until condition: () throws -> Bool) async throws {
+            try await eventually("the slices are reconciled", every: .milliseconds(30)) { () -> Bool in
+                if try condition() { return true }
+                _ = await store.renewLeader(by: bench.soon())
+                return false
             }
-            return false
         }
 
         func addresses(_ family: String) throws -> [JSON?]? {
@@ -79,7 +77,7 @@ struct KubernetesReconcileTests {
                 ]
             ])
         _ = try await setup.store.readCluster(by: setup.bench.soon())
-        #expect(try await setup.eventually { try setup.isProtected("-sync") })
+        try await eventually("the objects are reconciled", every: .milliseconds(30)) { try setup.isProtected("-sync") }
         #expect(try await setup.store.readLatestCluster(by: setup.bench.soon()).sync.standbys.map(\.text) == ["y"])
         #expect(try setup.server.get("endpoints", "\(setup.bench.scope)-failover") == nil)
         await setup.store.close()
@@ -90,23 +88,23 @@ struct KubernetesReconcileTests {
     @Test func `the leader restores a deleted or changed EndpointSlice`() async throws {
         let setup = try await Setup(.lease)
         let name = "\(setup.bench.scope)-leader-ipv4"
-        func isRestored() async throws -> Bool {
-            try await setup.eventually(renewing: true) { try setup.addresses("ipv4") == [["10.77.0.11"]] }
+        func waitUntilRestored() async throws {
+            try await setup.renewLeaderLock { try setup.addresses("ipv4") == [["10.77.0.11"]] }
         }
         try await setup.lead()
-        #expect(try await isRestored())
+        try await waitUntilRestored()
         try setup.server.delete("endpointslices", name)
-        #expect(try await isRestored())
+        try await waitUntilRestored()
         try setup.server.patch(
             "endpointslices", name, ["endpoints": [["addresses": ["10.77.0.11"]], ["addresses": ["10.77.0.12"]]]])
-        #expect(try await isRestored())
+        try await waitUntilRestored()
 
         let other: JSONObject = [
             "metadata": ["name": .string("\(setup.bench.scope)-leader-ipv6")], "addressType": "IPv6",
             "endpoints": [["addresses": ["fd00::12"]]],
         ]
         try setup.server.create("endpointslices", other)
-        #expect(try await setup.eventually(renewing: true) { try setup.addresses("ipv6")?.isEmpty ?? true })
+        try await setup.renewLeaderLock { try setup.addresses("ipv6")?.isEmpty ?? true }
         await setup.store.close()
     }
 
@@ -129,7 +127,7 @@ struct KubernetesReconcileTests {
         let leader = try await setup.bench.store("b", .kubernetes(settings))
         _ = try await leader.readCluster(by: setup.bench.soon())
         #expect(await leader.acquireLeader(by: setup.bench.soon()).outcome == .held)
-        #expect(try await setup.eventually { try isEmpty() })
+        try await eventually("the objects are reconciled", every: .milliseconds(30)) { try isEmpty() }
         await leader.close()
         await setup.store.close()
     }
@@ -142,12 +140,16 @@ struct KubernetesReconcileTests {
         var start = SystemClock().now
         _ = try await setup.store.readCluster(by: setup.bench.soon())
         if inErrorEvent {
-            #expect(try await setup.eventually { setup.server.watchCount == 2 })
+            try await eventually("the objects are reconciled", every: .milliseconds(30)) {
+                setup.server.watchCount == 2
+            }
             start = SystemClock().now
             setup.server.sendToWatches(
                 #"{"type":"ERROR","object":{"code":429,"details":{"retryAfterSeconds":1}}}"# + "\n")
         }
-        #expect(try await setup.eventually { setup.server.requests(.watch("pods")).count >= 2 })
+        try await eventually("the objects are reconciled", every: .milliseconds(30)) {
+            setup.server.requests(.watch("pods")).count >= 2
+        }
         #expect(SystemClock().now - start >= .seconds(1))
         await setup.store.close()
     }
@@ -160,8 +162,8 @@ struct KubernetesReconcileTests {
         func configure(_ ttl: Int64) async {
             _ = await writer.writeConfiguration(["ttl": .int(ttl)], ifVersion: nil, by: bench.soon())
         }
-        func sees(_ ttl: Int64) async throws -> Bool {
-            try await setup.eventually {
+        func waitForTTL(_ ttl: Int64) async throws {
+            try await eventually("ttl is \(ttl)", every: .milliseconds(30)) {
                 try await store.readCluster(by: bench.soon()).configuration?.values["ttl"] == .int(ttl)
             }
         }
@@ -171,14 +173,14 @@ struct KubernetesReconcileTests {
         setup.server.skipVersions(to: 100_000)
         #expect(await writer.renewLeader(by: bench.soon()).outcome == .held)
         await configure(40)
-        #expect(try await sees(40))
-        #expect(try await setup.eventually { setup.server.watchCount == 3 })
+        try await waitForTTL(40)
+        try await eventually("the objects are reconciled", every: .milliseconds(30)) { setup.server.watchCount == 3 }
 
         restore()
         if isLeader { #expect(await store.renewLeader(by: bench.soon()).outcome == .held) }
-        #expect(try await sees(30))
+        try await waitForTTL(30)
         await configure(50)
-        #expect(try await sees(50))
+        try await waitForTTL(50)
         await writer.close()
         await store.close()
     }

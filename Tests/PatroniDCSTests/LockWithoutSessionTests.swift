@@ -14,11 +14,10 @@ import Testing
         #expect(await store.raw("leader", "alpha", by: bench.soon()).isWritten)
         let start = bench.time.now
         #expect(try await store.readCluster(by: bench.soon()).leaderName == "alpha")
-        while try await store.readCluster(by: bench.soon()).leader != nil {
-            try #require(bench.time.now - start < .seconds(100))
+        try await eventually("the leader key expires", within: .seconds(100)) { () -> Bool in
             // Every HA cycle publishes the member.
             _ = await store.publishMember(["state": "running"], by: bench.soon())
-            await bench.pause(0.2)
+            return try await store.readCluster(by: bench.soon()).leader == nil
         }
         #expect(bench.time.now - start >= .seconds(3))
         await store.close()

@@ -160,13 +160,17 @@ final class StoreBench: Sendable {
     func lasting(_ seconds: Double) -> Duration { .seconds((seconds * stretch).rounded(.up)) }
 
     /// What others have written may be seen a moment later, and a ttl ends some time. False: it was never seen.
-    func sees(_ store: any DCSClient, _ isSo: (Cluster) -> Bool) async throws -> Bool {
-        let end = soon(100)
-        while time.now < end {
-            if isSo(try await store.readCluster(by: soon())) { return true }
-            await pause(0.05)
+    func waitUntil(
+        _ store: any DCSClient, file: String = #fileID, line: Int = #line, reads condition: (Cluster) -> Bool
+    ) async throws {
+        let read = try await eventually(
+            "the client reads the change", within: .seconds(100), every: .milliseconds(50), file: file, line: line
+        ) { () -> Result<Void, any Error>? in
+            do { return condition(try await store.readCluster(by: soon())) ? .success(()) : nil } catch {
+                return .failure(error)
+            }
         }
-        return false
+        try read.get()
     }
 
     func pause(_ seconds: Double) async { await time.sleep(until: soon(seconds)) }
@@ -280,12 +284,11 @@ final class NewsReader: Sendable {
     func clear() { heard.withLock { $0 = [] } }
 
     /// Waits until `change` was heard of.
-    func heard(_ change: DCSChange, within seconds: Double = 100) async -> Bool {
-        let end = SystemClock().now + .seconds(seconds)
-        while SystemClock().now < end {
-            if news.contains(change) { return true }
-            try? await Task.sleep(for: .milliseconds(2))
+    func wait(for change: DCSChange, within seconds: Double = 100, file: String = #fileID, line: Int = #line)
+        async throws
+    {
+        try await eventually("\(change)", within: .seconds(seconds), every: .milliseconds(5), file: file, line: line) {
+            news.contains(change)
         }
-        return false
     }
 }

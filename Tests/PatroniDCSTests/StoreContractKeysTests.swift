@@ -84,21 +84,21 @@ import Testing
         // The operator was faster.
         #expect(await b.writeConfiguration(["ttl": 31], ifVersion: nil, by: bench.soon()).isWritten)
         #expect(await a.restoreConfiguration(["ttl": 30], by: bench.soon()) == .conflict)
-        #expect(try await bench.sees(a) { $0.configuration?.values == ["ttl": 31] })
+        try await bench.waitUntil(a) { $0.configuration?.values == ["ttl": 31] }
         #expect(await a.restoreConfiguration(["ttl": 30], by: bench.soon()) == .conflict)
         #expect(await b.deleteCluster(by: bench.soon()).isWritten)
         let identifier = try #require(SystemIdentifier("7364512398761234567"))
         #expect(await a.writeInitialize(identifier, by: bench.soon()).isWritten)
-        #expect(try await bench.sees(a) { $0.configuration == nil })
+        try await bench.waitUntil(a) { $0.configuration == nil }
         let restored = await a.restoreConfiguration(["ttl": 30], by: bench.soon())
-        #expect(
-            try await bench.sees(b) { $0.configuration?.values == ["ttl": 30] && $0.initialize.systemIdentifier != nil }
-        )
+        try await bench.waitUntil(b) {
+            $0.configuration?.values == ["ttl": 30] && $0.initialize.systemIdentifier != nil
+        }
         let read = try await b.readCluster(by: bench.soon())
         #expect(restored == .written(read.configuration?.version))
         #expect(read.initialize.systemIdentifier == identifier)
         #expect(await b.raw(ClusterKey.configuration, "settings?", by: bench.soon()).isWritten)
-        #expect(try await bench.sees(a) { $0.configuration == nil })
+        try await bench.waitUntil(a) { $0.configuration == nil }
         #expect(await a.restoreConfiguration(["ttl": 30], by: bench.soon()).isWritten)
         #expect(try await a.readCluster(by: bench.soon()).configuration?.values == ["ttl": 30])
         await a.close()
@@ -189,7 +189,7 @@ import Testing
         #expect(try await b.readCluster(by: bench.soon()).member("a")?.state == .stopped)
         // Somebody deleted it: it comes back.
         #expect(await b.deleteCluster(by: bench.soon()).isWritten)
-        if kind.hasSessions { #expect(try await bench.sees(a) { $0.members.isEmpty }) }
+        if kind.hasSessions { try await bench.waitUntil(a) { $0.members.isEmpty } }
         #expect(await a.publishMember(["state": "stopped"], by: bench.soon()).isWritten)
         #expect(try await b.readCluster(by: bench.soon()).members.count == 1)
         #expect(await a.removeMember(by: bench.soon()).isWritten)
@@ -198,7 +198,7 @@ import Testing
         #expect(await a.publishMember(["state": "stopped"], by: bench.soon()).isWritten)
         #expect(try await b.readCluster(by: bench.soon()).members.count == 1)
         await a.close()
-        if kind.hasSessions { #expect(try await bench.sees(b) { $0.members.isEmpty }) }
+        if kind.hasSessions { try await bench.waitUntil(b) { $0.members.isEmpty } }
         await b.close()
     }
 
@@ -254,17 +254,17 @@ import Testing
         _ = try await b.readCluster(by: bench.soon())
         let news = try await bench.listen(to: b, and: a)
         _ = await a.writeConfiguration(["x": 2], ifVersion: nil, by: bench.soon())
-        #expect(await news.heard(.configurationKey))
+        try await news.wait(for: .configurationKey)
         _ = await a.writeFailover(FailoverRequest(leader: "a", candidate: nil), ifVersion: nil, by: bench.soon())
-        #expect(await news.heard(.failoverKey))
+        try await news.wait(for: .failoverKey)
         _ = await a.writeSync(SyncState(leader: "a", standbys: []), ifVersion: nil, by: bench.soon())
-        #expect(await news.heard(.syncOrSuccessorsKey))
+        try await news.wait(for: .syncOrSuccessorsKey)
         _ = await a.writeStatus(ClusterStatus(leaderLSN: LSN(number: 1)), by: bench.soon())
-        #expect(await news.heard(.statusKey))
+        try await news.wait(for: .statusKey)
         _ = await a.publishMember(["state": "running"], by: bench.soon())
-        #expect(await news.heard(.member("a")))
+        try await news.wait(for: .member("a"))
         _ = await a.claimInitialize(by: bench.soon())
-        #expect(await news.heard(.initializeKey))
+        try await news.wait(for: .initializeKey)
         var seen: [DCSChange] = []
         for change in news.news where seen.last != change { seen.append(change) }
         #expect(

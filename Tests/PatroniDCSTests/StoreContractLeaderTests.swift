@@ -41,7 +41,7 @@ import Testing
         // Renewing writes nothing: others would wake up on it.
         #expect(cluster.leader?.version == version)
         await a.close()
-        #expect(try await bench.sees(b) { $0.leader == nil })
+        try await bench.waitUntil(b) { $0.leader == nil }
         #expect(await b.acquireLeader(by: bench.soon()).outcome == .held)
         let again = try await bench.store("a")
         #expect(await again.renewLeader(by: bench.soon()).outcome == .lostTo("b"))
@@ -55,15 +55,15 @@ import Testing
         let (a, b) = (try await bench.store("a", ttl: bench.lasting(3)), try await bench.store("b"))
         #expect(await a.acquireLeader(by: bench.soon()).outcome == .held)
         _ = try await a.readCluster(by: bench.soon())
-        #expect(try await bench.sees(b) { $0.leader == nil })
+        try await bench.waitUntil(b) { $0.leader == nil }
         // On Kubernetes the record tells that nobody else has led since.
         let isRecord = kind.isInKubernetes
         #expect(await a.renewLeader(by: bench.soon()).outcome == (isRecord ? .held : .lostTo(nil)))
         if !isRecord { #expect(await a.acquireLeader(by: bench.soon()).outcome == .held) }
         #expect(try await a.readCluster(by: bench.soon()).leader?.name == "a")
         // Somebody else has led since, and let go.
-        #expect(try await bench.sees(b) { $0.leader?.name == "a" })
-        #expect(try await bench.sees(b) { $0.leader == nil })
+        try await bench.waitUntil(b) { $0.leader?.name == "a" }
+        try await bench.waitUntil(b) { $0.leader == nil }
         #expect(await b.acquireLeader(by: bench.soon()).outcome == .held)
         #expect(await b.releaseLeader(position: nil, by: bench.soon()).isWritten)
         #expect(await a.renewLeader(by: bench.soon()).outcome == .lostTo(nil))
@@ -144,7 +144,7 @@ import Testing
         #expect(await a.publishMember(["state": "running"], by: bench.soon()).isWritten)
         #expect(try await b.readCluster(by: bench.soon()).leader?.name == "a")
         await a.close()
-        #expect(try await bench.sees(b) { $0.leader == nil && $0.members.isEmpty == kind.hasSessions })
+        try await bench.waitUntil(b) { $0.leader == nil && $0.members.isEmpty == kind.hasSessions }
         await b.close()
     }
 
@@ -154,14 +154,14 @@ import Testing
         _ = try await b.readCluster(by: bench.soon())
         let news = try await bench.listen(to: b, and: a)
         #expect(await a.acquireLeader(by: bench.soon()).outcome == .held)
-        #expect(await news.heard(.leader("a")))
+        try await news.wait(for: .leader("a"))
         #expect(await a.releaseLeader(position: nil, by: bench.soon()).isWritten)
-        #expect(await news.heard(.leader(nil)))
+        try await news.wait(for: .leader(nil))
         news.clear()
         #expect(await a.acquireLeader(by: bench.soon()).outcome == .held)
-        #expect(await news.heard(.leader("a")))
+        try await news.wait(for: .leader("a"))
         // Nobody renews: it expires.
-        #expect(await news.heard(.leader(nil)))
+        try await news.wait(for: .leader(nil))
         await a.close()
         await b.close()
     }

@@ -103,20 +103,16 @@ final class ZooKeeperServers: Sendable {
     func waitUntilServing(_ endpoint: Endpoint) async throws {
         let time = SystemClock()
         let connector = try MessageConnector(tls: certificates?.clientSettings)
-        let end = time.now + .seconds(100)
-        while time.now < end {
+        let log = FilePath("\(root)/s0/log")
+        try await eventually("ZooKeeper serves\n\((try? FileReading.text(log)) ?? "")", within: .seconds(100)) {
+            () -> Bool in
             let soon = time.now + .seconds(10)
-            if let line = try? await ZooKeeperChannel.open(to: endpoint, connector, by: soon, time: time),
-                let connection = try? await ZooKeeperConnection.open(line, nil, ttl: .seconds(10), settings, by: soon)
-            {
-                return await connection.closeSession(by: soon)
-            }
-            try await Task.sleep(for: .milliseconds(50))
+            let channel = try await ZooKeeperChannel.open(to: endpoint, connector, by: soon, time: time)
+            let connection = try await ZooKeeperConnection.open(channel, nil, ttl: .seconds(10), settings, by: soon)
+            await connection?.closeSession(by: soon)
+            return connection != nil
         }
-        throw NotStarted(log: (try? FileReading.text(FilePath("\(root)/s0/log"))) ?? "")
     }
-
-    struct NotStarted: Error { var log: String }
 
     var settings: ZooKeeperSettings {
         var settings = ZooKeeperSettings(servers: .listed(endpoints))

@@ -42,7 +42,7 @@ import Testing
         #expect(try await theirs.send([take], by: bench.soon())[0].errorCode == 0)
         #expect(await ours.acquireLeader(by: bench.soon()) == .lostTo("theirs"))
         await theirs.closeSession(by: bench.soon())
-        #expect(try await bench.sees(ours) { $0.leader == nil })
+        try await bench.waitUntil(ours) { $0.leader == nil }
 
         #expect(await ours.acquireLeader(by: bench.soon()).outcome == .held)
         let others = try await stranger(ZooKeeperServers.shared.value)
@@ -100,7 +100,7 @@ import Testing
         #expect(try await replace("b", after: creations) == 0)
         // The same version, another node.
         #expect(try await replace("c", after: creations) == ZooKeeperError.noNode.rawValue)
-        #expect(try await bench.sees(before) { $0.leader?.name == "b" })
+        try await bench.waitUntil(before) { $0.leader?.name == "b" }
         #expect(await before.renewLeader(by: bench.soon()) == .lostTo("b"))
         #expect(await before.releaseLeader(position: nil, by: bench.soon()) == .conflict)
         await theirs.closeSession(by: bench.soon())
@@ -119,7 +119,7 @@ import Testing
             #expect(
                 await a.writeStatus(ClusterStatus(leaderLSN: LSN(number: Int64(number + 1))), by: bench.soon())
                     .isWritten)
-            #expect(try await bench.sees(b) { $0.status.leaderLSN == LSN(number: Int64(number + 1)) })
+            try await bench.waitUntil(b) { $0.status.leaderLSN == LSN(number: Int64(number + 1)) }
             try servers.start(number)
             try await servers.waitUntilServing(servers.endpoints[number])
         }

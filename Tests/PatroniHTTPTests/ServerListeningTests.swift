@@ -12,7 +12,7 @@ import Testing
     private func answers(_ port: Int, host: String = "127.0.0.1") async -> Bool {
         guard let client = try? await RawClient(port, host: host) else { return false }
         client.push("GET /at-once HTTP/1.1\r\nConnection: close\r\n\r\n")
-        return await client.waitForEnd().hasPrefix("HTTP/1.1 200 OK")
+        return (try? await client.waitForEnd())?.hasPrefix("HTTP/1.1 200 OK") == true
     }
 
     @Test func `an occupied port is named with the address and what to do`() async throws {
@@ -95,14 +95,14 @@ import Testing
         let client = try await RawClient(rig.port)
         let idle = try await RawClient(rig.port)
         try await idle.send("GET /at-once HTTP/1.1\r\n\r\n")
-        await idle.wait { $0.hasSuffix(".") }
+        try await idle.wait { $0.hasSuffix(".") }
         try await client.send("GET /held HTTP/1.1\r\n\r\n")
         await pause(.milliseconds(50))
         async let stopped: Void = rig.stop()
-        _ = await idle.waitForEnd()
+        _ = try await idle.waitForEnd()
         #expect(await !answers(rig.port))
         rig.handler.release()
         await stopped
-        #expect(await client.waitForEnd().hasSuffix("GET /held 0 bytes from 127.0.0.1."))
+        #expect(try await client.waitForEnd().hasSuffix("GET /held 0 bytes from 127.0.0.1."))
     }
 }

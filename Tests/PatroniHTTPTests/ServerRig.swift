@@ -8,6 +8,7 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 import Synchronization
+import TestSupport
 import Testing
 
 /// `/at-once…` is answered on the event loop, `/bare` with a bare status, `/held` when ``release()`` was called,
@@ -17,9 +18,10 @@ final class EchoHandler: RequestHandler {
     private let holding = Atomic(0)
 
     /// Until so many requests for `/held` have come.
-    func waitUntilHeld(_ count: Int) async {
-        let deadline = SystemClock().now + .seconds(60)
-        while holding.load(ordering: .relaxed) < count, SystemClock().now < deadline { await pause(.milliseconds(5)) }
+    func waitUntilHeld(_ count: Int) async throws {
+        try await eventually("\(count) requests are held", within: .seconds(60), every: .milliseconds(5)) {
+            holding.load(ordering: .relaxed) >= count
+        }
     }
 
     func release() { isReleased.withLock { $0 = true } }
@@ -124,29 +126,18 @@ final class RawClient: Sendable {
     var text: String { collector.received.withLock { String(decoding: $0.bytes, as: UTF8.self) } }
     var isClosed: Bool { collector.received.withLock { $0.isClosed } }
 
-    /// What has arrived once `enough` holds; fails the test after a minute.
+    /// Returns the received text once it satisfies `enough`.
     @discardableResult
-    func wait(_ sourceLocation: SourceLocation = #_sourceLocation, for enough: (String) -> Bool) async -> String {
-        let deadline = SystemClock().now + .seconds(60)
-        while SystemClock().now < deadline {
-            let text = text
-            if enough(text) { return text }
-            if isClosed, enough(self.text) == false { break }
-            await SystemClock().sleep(until: SystemClock().now + .milliseconds(5))
-        }
-        let text = text
-        if !enough(text) { Issue.record("never came; got: \(text)", sourceLocation: sourceLocation) }
+    func wait(file: String = #fileID, line: Int = #line, for enough: (String) -> Bool) async throws -> String {
+        try await eventually(
+            "more than: \(text)", within: .seconds(60), every: .milliseconds(5), file: file, line: line
+        ) { enough(text) }
         return text
     }
 
-    /// Everything up to the end of the connection.
-    func waitForEnd(_ sourceLocation: SourceLocation = #_sourceLocation) async -> String {
-        let deadline = SystemClock().now + .seconds(60)
-        while !isClosed, SystemClock().now < deadline {
-            await SystemClock().sleep(until: SystemClock().now + .milliseconds(5))
-        }
-        if !isClosed { Issue.record("the connection stays open", sourceLocation: sourceLocation) }
-        return text
+    /// Returns everything that was received before the connection closed.
+    func waitForEnd(file: String = #fileID, line: Int = #line) async throws -> String {
+        try await wait(file: file, line: line) { _ in isClosed }
     }
 }
 

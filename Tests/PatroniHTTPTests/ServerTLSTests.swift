@@ -261,7 +261,9 @@ private func get(_ client: HTTPTransport, _ port: Int) async throws -> String {
         } _: { rig in
             _ = try await get(files.client(), rig.port)
             try others.replace(identity, by: "server")
-            try await until { try await get(others.client(), rig.port).hasPrefix("GET") }
+            try await eventually("the new files are in use", within: .seconds(60)) {
+                try await get(others.client(), rig.port).hasPrefix("GET")
+            }
         }
     }
 
@@ -293,18 +295,11 @@ private func get(_ client: HTTPTransport, _ port: Int) async throws -> String {
                     try await Task.sleep(for: .milliseconds(10))
                 }
                 try others.replace(mine, by: "client")
-                try await until { try await get(client, new.port).hasSuffix("with certificate.") }
+                try await eventually("the new files are in use", within: .seconds(60)) {
+                    try await get(client, new.port).hasSuffix("with certificate.")
+                }
             }
         }
-    }
-
-    private func until(_ isSo: () async throws -> Bool) async throws {
-        let end = SystemClock().now + .seconds(60)
-        while SystemClock().now < end {
-            if (try? await isSo()) == true { return }
-            try await Task.sleep(for: .milliseconds(20))
-        }
-        Issue.record("it never was so")
     }
 
     @Test func `without an authority of the operator's no client is known`() async throws {
@@ -343,7 +338,7 @@ private func get(_ client: HTTPTransport, _ port: Int) async throws -> String {
         } _: { rig in
             let client = try await RawClient(rig.port)
             client.push("GET /at-once HTTP/1.1\r\n\r\n")
-            #expect(await !client.waitForEnd().contains("HTTP/1.1 200"))
+            #expect(try await !client.waitForEnd().contains("HTTP/1.1 200"))
             let answer9 = try await get(files.client(), rig.port)
             #expect(answer9.hasPrefix("GET"))
         }

@@ -11,12 +11,12 @@ import Testing
         try await withServer { rig in
             let client = try await RawClient(rig.port)
             try await client.send("GET /at-once HTTP/1.1\r\nHost: x\r\n\r\n")
-            let first = await client.wait { $0.hasSuffix(".") }
+            let first = try await client.wait { $0.hasSuffix(".") }
             #expect(first.statusLine == "HTTP/1.1 200 OK")
             #expect(first.contains("Content-Length: 36\r\n"))
             #expect(!first.contains("Connection: close"))
             try await client.send("POST /later HTTP/1.1\r\nContent-Length: 5\r\n\r\nhello")
-            await client.wait { $0.hasSuffix("POST /later 5 bytes from 127.0.0.1.") }
+            try await client.wait { $0.hasSuffix("POST /later 5 bytes from 127.0.0.1.") }
             client.close()
         }
     }
@@ -29,7 +29,7 @@ import Testing
             try await client.send(
                 "GET /a HTTP/1.1\r\n\r\nGET /at-once/b HTTP/1.1\r\n\r\nPOST /c HTTP/1.1\r\nContent-Length: 2\r\n\r\nhi"
                     + "GET /at-once/d HTTP/1.1\r\nConnection: close\r\n\r\n")
-            let text = await client.waitForEnd()
+            let text = try await client.waitForEnd()
             let places = ["GET /a ", "GET /at-once/b ", "POST /c 2 ", "GET /at-once/d "].map {
                 text.firstRange(of: $0)?.lowerBound
             }
@@ -42,7 +42,7 @@ import Testing
         try await withServer { rig in
             let client = try await RawClient(rig.port)
             client.push(String(repeating: "GET /at-once HTTP/1.1\r\n\r\n", count: 5000))
-            await client.wait { $0.count(of: "HTTP/1.1 200 OK") == 5000 }
+            try await client.wait { $0.count(of: "HTTP/1.1 200 OK") == 5000 }
             client.close()
         }
     }
@@ -51,7 +51,7 @@ import Testing
         try await withServer { rig in
             let client = try await RawClient(rig.port)
             try await client.send("GET /at-once HTTP/1.0\r\n\r\n")
-            let text = await client.waitForEnd()
+            let text = try await client.waitForEnd()
             #expect(text.statusLine == "HTTP/1.0 200 OK")
             #expect(text.hasSuffix("GET /at-once 0 bytes from 127.0.0.1."))
         }
@@ -62,10 +62,10 @@ import Testing
         try await withServer { rig in
             let client = try await RawClient(rig.port)
             try await client.send("\(method) /bare HTTP/1.1\r\nConnection: close\r\n\r\n")
-            #expect(await client.waitForEnd() == "HTTP/1.0 200 OK\r\n\r\n")
+            #expect(try await client.waitForEnd() == "HTTP/1.0 200 OK\r\n\r\n")
             let old = try await RawClient(rig.port)
             try await old.send("\(method) /bare HTTP/1.0\r\n\r\n")
-            #expect(await old.waitForEnd() == "HTTP/1.0 200 OK\r\n\r\n")
+            #expect(try await old.waitForEnd() == "HTTP/1.0 200 OK\r\n\r\n")
         }
     }
 
@@ -75,7 +75,7 @@ import Testing
             for count in 1...3 {
                 try await client.send("OPTIONS /bare HTTP/1.1\r\nHost: x\r\n\r\n")
                 let one = "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"
-                await client.wait { $0 == String(repeating: one, count: count) }
+                try await client.wait { $0 == String(repeating: one, count: count) }
             }
             client.close()
         }
@@ -96,7 +96,7 @@ import Testing
                     rest = rest.dropFirst(size)
                 }
                 try await client.finishSending()
-                #expect(await client.waitForEnd().hasSuffix(answer))
+                #expect(try await client.waitForEnd().hasSuffix(answer))
             }
         }
     }
@@ -106,7 +106,7 @@ import Testing
             let client = try await RawClient(rig.port)
             try await client.send("GET /later HTTP/1.1\r\n\r\n")
             try await client.finishSending()
-            #expect(await client.waitForEnd().hasSuffix("GET /later 0 bytes from 127.0.0.1."))
+            #expect(try await client.waitForEnd().hasSuffix("GET /later 0 bytes from 127.0.0.1."))
         }
     }
 
@@ -117,7 +117,7 @@ import Testing
             gone.close()
             let client = try await RawClient(rig.port)
             try await client.send("GET /at-once HTTP/1.1\r\n\r\n")
-            await client.wait { $0.hasSuffix(".") }
+            try await client.wait { $0.hasSuffix(".") }
             rig.handler.release()
             client.close()
         }
@@ -127,9 +127,9 @@ import Testing
         try await withServer { rig in
             let client = try await RawClient(rig.port)
             try await client.send("POST /later HTTP/1.1\r\nContent-Length: 2\r\nExpect: 100-continue\r\n\r\n")
-            await client.wait { $0 == "HTTP/1.1 100 Continue\r\n\r\n" }
+            try await client.wait { $0 == "HTTP/1.1 100 Continue\r\n\r\n" }
             try await client.send("ok")
-            await client.wait { $0.hasSuffix("POST /later 2 bytes from 127.0.0.1.") }
+            try await client.wait { $0.hasSuffix("POST /later 2 bytes from 127.0.0.1.") }
             client.close()
         }
     }
@@ -139,7 +139,7 @@ import Testing
             let client = try await RawClient(rig.port)
             try await client.send(
                 "POST /later HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n2\r\nde\r\n0\r\n\r\n")
-            await client.wait { $0.hasSuffix("POST /later 5 bytes from 127.0.0.1.") }
+            try await client.wait { $0.hasSuffix("POST /later 5 bytes from 127.0.0.1.") }
             client.close()
         }
     }
@@ -151,7 +151,7 @@ import Testing
         } _: { rig in
             let client = try await RawClient(rig.port)
             try await client.send("GET /at-once HTTP/1.1\r\nConnection: close\r\n\r\n")
-            let text = await client.waitForEnd()
+            let text = try await client.waitForEnd()
             #expect(text.contains("\r\nServer: Patroni\r\nDate: "))
             #expect(text.contains("\r\nX-Frame-Options: DENY\r\n"))
             #expect(!text.contains("\r\nSet-Cookie"))
@@ -172,7 +172,7 @@ import Testing
         try await withServer { rig in
             let client = try await RawClient(rig.port)
             client.push(request)
-            let text = await client.waitForEnd()
+            let text = try await client.waitForEnd()
             #expect(text.hasPrefix("HTTP/1.1 \(status) "), "\(text)")
             #expect(text.contains("Content-Type: text/html;charset=utf-8\r\n"))
             #expect(text.contains("<p>Error code: \(status)</p>"))
@@ -183,7 +183,7 @@ import Testing
         try await withServer { rig in
             let client = try await RawClient(rig.port)
             client.push("GET /later HTTP/1.1\r\n\r\nnonsense\r\n\r\n")
-            let text = await client.waitForEnd()
+            let text = try await client.waitForEnd()
             #expect(text.contains("GET /later 0 bytes"))
             #expect(text.contains("HTTP/1.1 400 Bad Request"))
         }
@@ -206,11 +206,11 @@ import Testing
                 let client = try await RawClient(rig.port)
                 client.push(bytes)
                 try? await client.finishSending()
-                _ = await client.waitForEnd()
+                _ = try await client.waitForEnd()
             }
             let client = try await RawClient(rig.port)
             client.push(good)
-            #expect(await client.waitForEnd().hasPrefix("HTTP/1.1 200 OK"))
+            #expect(try await client.waitForEnd().hasPrefix("HTTP/1.1 200 OK"))
         }
     }
 
@@ -225,7 +225,7 @@ import Testing
             ] {
                 let client = try await RawClient(rig.port)
                 client.push(request)
-                #expect(await client.waitForEnd().hasPrefix("HTTP/1.1 431 "))
+                #expect(try await client.waitForEnd().hasPrefix("HTTP/1.1 431 "))
             }
         }
     }
@@ -234,7 +234,7 @@ import Testing
         try await withServer { rig in
             let client = try await RawClient(rig.port)
             client.push("POST /later HTTP/1.1\r\nContent-Length: 1048577\r\n\r\n")
-            #expect(await client.waitForEnd().statusLine == "HTTP/1.1 413 Request Entity Too Large")
+            #expect(try await client.waitForEnd().statusLine == "HTTP/1.1 413 Request Entity Too Large")
         }
     }
 
@@ -246,7 +246,7 @@ import Testing
             client.push("POST /later HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n")
             let chunk = "4000\r\n" + String(repeating: "x", count: 0x4000) + "\r\n"
             for _ in 0..<100 { client.push(chunk) }
-            #expect(await client.waitForEnd().statusLine == "HTTP/1.1 413 Request Entity Too Large")
+            #expect(try await client.waitForEnd().statusLine == "HTTP/1.1 413 Request Entity Too Large")
         }
     }
 
@@ -260,7 +260,7 @@ import Testing
                 client.push("x")
                 await pause(.milliseconds(60))
             }
-            #expect(await client.waitForEnd().statusLine == "HTTP/1.1 408 Request Timeout")
+            #expect(try await client.waitForEnd().statusLine == "HTTP/1.1 408 Request Timeout")
         }
     }
 
@@ -274,7 +274,7 @@ import Testing
                 client.push("x")
                 await pause(.milliseconds(50))
             }
-            #expect(await client.waitForEnd() == "")
+            #expect(try await client.waitForEnd() == "")
         }
     }
 
@@ -284,7 +284,7 @@ import Testing
         } _: { rig in
             let client = try await RawClient(rig.port)
             try await client.send("GET /at-once HTTP/1.1\r\n\r\n")
-            #expect(await client.waitForEnd().count(of: "HTTP/1.1") == 1)
+            #expect(try await client.waitForEnd().count(of: "HTTP/1.1") == 1)
         }
     }
 
@@ -296,7 +296,7 @@ import Testing
             for _ in 0..<600 { silent.append(try await RawClient(rig.port)) }
             let client = try await RawClient(rig.port)
             try await client.send("GET /at-once HTTP/1.1\r\n\r\n")
-            await client.wait { $0.hasSuffix(".") }
+            try await client.wait { $0.hasSuffix(".") }
             #expect(silent.filter(\.isClosed).isEmpty)
             for other in silent + [client] { other.close() }
         }
@@ -310,8 +310,8 @@ import Testing
             for _ in 0..<15 { silent.append(try await RawClient(rig.port)) }
             let client = try await RawClient(rig.port)
             try await client.send("GET /at-once HTTP/1.1\r\n\r\n")
-            await client.wait { $0.hasSuffix(".") }
-            for gone in silent.prefix(6) { #expect(await gone.waitForEnd() == "") }
+            try await client.wait { $0.hasSuffix(".") }
+            for gone in silent.prefix(6) { #expect(try await gone.waitForEnd() == "") }
             #expect(silent.dropFirst(6).filter(\.isClosed).isEmpty)
             for other in silent + [client] { other.close() }
         }
@@ -323,20 +323,20 @@ import Testing
         } _: { rig in
             let idle = try await RawClient(rig.port)
             try await idle.send("GET /at-once HTTP/1.1\r\n\r\n")
-            await idle.wait { $0.hasSuffix(".") }
+            try await idle.wait { $0.hasSuffix(".") }
             let busy = try await RawClient(rig.port)
             try await busy.send("GET /held HTTP/1.1\r\n\r\n")
-            await rig.handler.waitUntilHeld(1)
+            try await rig.handler.waitUntilHeld(1)
             let third = try await RawClient(rig.port)
-            _ = await idle.waitForEnd()
+            _ = try await idle.waitForEnd()
             try await third.send("GET /held HTTP/1.1\r\n\r\n")
             await pause(.milliseconds(50))
             let fourth = try await RawClient(rig.port)
             fourth.push("GET /at-once HTTP/1.1\r\n\r\n")
-            #expect(await fourth.waitForEnd() == "")
+            #expect(try await fourth.waitForEnd() == "")
             rig.handler.release()
-            await busy.wait { $0.hasSuffix("GET /held 0 bytes from 127.0.0.1.") }
-            await third.wait { $0.hasSuffix("GET /held 0 bytes from 127.0.0.1.") }
+            try await busy.wait { $0.hasSuffix("GET /held 0 bytes from 127.0.0.1.") }
+            try await third.wait { $0.hasSuffix("GET /held 0 bytes from 127.0.0.1.") }
             busy.close()
             third.close()
         }

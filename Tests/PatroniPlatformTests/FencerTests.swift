@@ -3,6 +3,7 @@
 import Glibc
 import PatroniSupport
 import SystemPackage
+import TestSupport
 import Testing
 
 @testable import PatroniPlatform
@@ -29,20 +30,18 @@ import Testing
     }
 
     /// The shell has become the program.
-    func isReady(_ process: ProcessHandle, as name: String) async -> Bool {
-        let end = time.now + .seconds(30)
-        while ProcessTable.entry(process.pid)?.name != name, time.now < end {
-            await time.sleep(until: time.now + .milliseconds(5))
+    func waitUntil(_ process: ProcessHandle, isNamed name: String) async throws {
+        try await eventually("\(name) has started", every: .milliseconds(5)) {
+            ProcessTable.entry(process.pid)?.name == name
         }
-        return ProcessTable.entry(process.pid)?.name == name
     }
 
     @Test func `what lives in the directory ends at the deadline, and nothing else`() async throws {
         let (mine, other) = (try TemporaryDirectory(), try TemporaryDirectory())
         let servers = [try server(in: mine), try server(in: mine)]
         let bystanders = [try server(in: mine, named: "less"), try server(in: other)]
-        for process in servers + [bystanders[1]] { #expect(await isReady(process, as: "postgres")) }
-        #expect(await isReady(bystanders[0], as: "less"))
+        for process in servers + [bystanders[1]] { try await waitUntil(process, isNamed: "postgres") }
+        try await waitUntil(bystanders[0], isNamed: "less")
         let (fencer, earlier) = try Fencer.start(guarding: try #require(FileReading.realPath(FilePath(mine.path))))
         defer { fencer.terminate() }
         #expect(earlier == nil)
@@ -53,8 +52,7 @@ import Testing
         for process in servers { #expect(await process.waitForExit(by: time.now + .seconds(30))) }
         #expect(time.now >= deadline)
         // It tells when nothing is left.
-        let end = time.now + .seconds(30)
-        while fencer.lastKill == nil, time.now < end { await time.sleep(until: time.now + .milliseconds(5)) }
+        try await eventually("the kill is recorded", every: .milliseconds(5)) { fencer.lastKill != nil }
         #expect(fencer.lastKill?.killedProcessCount == 2)
         #expect(fencer.lastKill.map { $0.killedAt >= deadline } == true)
         for process in bystanders {
@@ -66,7 +64,7 @@ import Testing
     @Test func `without a deadline nothing happens, and a nearer one counts at once`() async throws {
         let directory = try TemporaryDirectory()
         let process = try server(in: directory)
-        #expect(await isReady(process, as: "postgres"))
+        try await waitUntil(process, isNamed: "postgres")
         let (fencer, _) = try Fencer.start(guarding: try #require(FileReading.realPath(FilePath(directory.path))))
         defer { fencer.terminate() }
         fencer.setDeadline(time.now + .milliseconds(50))
@@ -81,20 +79,18 @@ import Testing
         let directory = try TemporaryDirectory()
         let path = try #require(FileReading.realPath(FilePath(directory.path)))
         let process = try server(in: directory)
-        #expect(await isReady(process, as: "postgres"))
+        try await waitUntil(process, isNamed: "postgres")
         let (first, _) = try Fencer.start(guarding: path)
         // It is found by its name, which it gives itself.
         let begun = try #require(ProcessHandle(pid: first.pid))
-        #expect(await isReady(begun, as: "patroni-fencer"))
+        try await waitUntil(begun, isNamed: "patroni-fencer")
         first.setDeadline(time.now + .milliseconds(600))
         let (second, none) = try Fencer.start(guarding: path)
         #expect(none == nil)
         #expect(second.deadline == first.deadline)
-        let end = time.now + .seconds(30)
-        while !first.hasExited, time.now < end { await time.sleep(until: time.now + .milliseconds(5)) }
-        #expect(first.hasExited)
+        try await eventually("the first fencer has exited", every: .milliseconds(5)) { first.hasExited }
         #expect(await process.waitForExit(by: time.now + .seconds(30)))
-        while second.lastKill == nil, time.now < end { await time.sleep(until: time.now + .milliseconds(5)) }
+        try await eventually("the kill is recorded", every: .milliseconds(5)) { second.lastKill != nil }
         let (third, strike) = try Fencer.start(guarding: path)
         #expect(strike?.killedProcessCount == 1)
         // What was started since has nothing to do with a lease that is long over.
@@ -109,7 +105,7 @@ import Testing
         // The agent was late, not gone: it renews its lease without having given it up.
         for _ in 1...2 {
             let process = try server(in: directory)
-            #expect(await isReady(process, as: "postgres"))
+            try await waitUntil(process, isNamed: "postgres")
             fencer.setDeadline(time.now + .milliseconds(50))
             #expect(await process.waitForExit(by: time.now + .seconds(30)))
             // It has gone to sleep again.
@@ -121,11 +117,10 @@ import Testing
         let directory = try TemporaryDirectory()
         let path = try #require(FileReading.realPath(FilePath(directory.path)))
         let process = try server(in: directory)
-        #expect(await isReady(process, as: "postgres"))
+        try await waitUntil(process, isNamed: "postgres")
         let (first, _) = try Fencer.start(guarding: path)
         first.setDeadline(time.now)
-        let end = time.now + .seconds(30)
-        while first.lastKill == nil, time.now < end { await time.sleep(until: time.now + .milliseconds(5)) }
+        try await eventually("the kill is recorded", every: .milliseconds(5)) { first.lastKill != nil }
         #expect(first.lastKill?.killedProcessCount == 1)
         first.clearLastKill()
         #expect(first.lastKill == nil)
@@ -140,7 +135,7 @@ import Testing
     {
         let directory = try TemporaryDirectory()
         let process = try server(in: directory)
-        #expect(await isReady(process, as: "postgres"))
+        try await waitUntil(process, isNamed: "postgres")
         let (fencer, _) = try Fencer.start(guarding: try #require(FileReading.realPath(FilePath(directory.path))))
         defer { fencer.terminate() }
         fencer.setDeadline(time.now + .seconds(1000))
@@ -162,17 +157,16 @@ import Testing
         let shell = try #require(SystemInfo.findExecutable("sh"))
         let server = try DetachedProcess.start(
             shell, ["-c", "cd /; sleep 600 & sleep 600 & wait"], environment: EnvironmentVariables.current)
-        let end = time.now + .seconds(30)
-        while ProcessTable.children(of: server.pid).count(where: { $0.name == "sleep" }) < 2, time.now < end {
-            await time.sleep(until: time.now + .milliseconds(5))
+        try await eventually("both children have started", every: .milliseconds(5)) {
+            ProcessTable.children(of: server.pid).count { $0.name == "sleep" } >= 2
         }
         return (server, ProcessTable.children(of: server.pid).compactMap { ProcessHandle(pid: $0.pid) })
     }
 
-    private func answer(of fencer: Fencer) async -> Bool? {
-        let end = time.now + .seconds(30)
-        while fencer.canKillPostmaster == nil, time.now < end { await time.sleep(until: time.now + .milliseconds(1)) }
-        return fencer.canKillPostmaster
+    private func answer(of fencer: Fencer) async throws -> Bool {
+        try await eventually("the fencer has checked", every: .milliseconds(1)) { () -> Bool? in
+            fencer.canKillPostmaster
+        }
     }
 
     @Test
@@ -187,15 +181,14 @@ import Testing
         defer { fencer.terminate() }
         #expect(fencer.canKillPostmaster == nil)
         fencer.setPostmaster(server)
-        #expect(await answer(of: fencer) == true)
+        #expect(try await answer(of: fencer) == true)
         fencer.setDeadline(time.now + .milliseconds(50))
         for process in [server] + children { #expect(await process.waitForExit(by: time.now + .seconds(30))) }
         for process in [other] + others {
             #expect(!process.hasExited)
             _ = try process.send(SIGKILL)
         }
-        let end = time.now + .seconds(30)
-        while fencer.lastKill == nil, time.now < end { await time.sleep(until: time.now + .milliseconds(5)) }
+        try await eventually("the kill is recorded", every: .milliseconds(5)) { fencer.lastKill != nil }
         #expect(fencer.lastKill?.killedProcessCount == 3)
     }
 
@@ -207,8 +200,7 @@ import Testing
             shell, ["-c", "cd '\(directory.path)'; (exec -a 'postgres: walwriter ' sleep 600) & wait"],
             environment: EnvironmentVariables.current)
         func child() -> ProcessEntry? { ProcessTable.children(of: server.pid).first { $0.name == "sleep" } }
-        let end = time.now + .seconds(30)
-        while child() == nil, time.now < end { await time.sleep(until: time.now + .milliseconds(5)) }
+        try await eventually("the child has started", every: .milliseconds(5)) { child() != nil }
         let writer = try #require(child().flatMap { ProcessHandle(pid: $0.pid) })
         let (fencer, _) = try Fencer.start(guarding: try #require(FileReading.realPath(FilePath(directory.path))))
         defer { fencer.terminate() }
@@ -224,7 +216,7 @@ import Testing
         fencer.setPostmaster(
             FencerSharedMemory.PostmasterIdentity(
                 pid: stranger.pid, startTicksSinceBoot: (stranger.startTicksSinceBoot ?? 0) - 1))
-        #expect(await answer(of: fencer) == false)
+        #expect(try await answer(of: fencer) == false)
         fencer.setDeadline(time.now)
         await time.sleep(until: time.now + .milliseconds(300))
         for process in [stranger] + children {
@@ -238,13 +230,13 @@ import Testing
         let path = try #require(FileReading.realPath(FilePath(directory.path)))
         let (server, children) = try await disguisedServer()
         let (first, _) = try Fencer.start(guarding: path, server: server)
-        #expect(await answer(of: first) == true)
+        #expect(try await answer(of: first) == true)
         let begun = try #require(ProcessHandle(pid: first.pid))
-        #expect(await isReady(begun, as: "patroni-fencer"))
+        try await waitUntil(begun, isNamed: "patroni-fencer")
         first.setDeadline(time.now + .seconds(1000))
         let (second, _) = try Fencer.start(guarding: path)
         defer { second.terminate() }
-        #expect(await answer(of: second) == true)
+        #expect(try await answer(of: second) == true)
         second.setDeadline(time.now)
         for process in [server] + children { #expect(await process.waitForExit(by: time.now + .seconds(30))) }
     }
@@ -253,19 +245,12 @@ import Testing
         let directory = try TemporaryDirectory()
         let (fencer, _) = try Fencer.start(guarding: FilePath(directory.path))
         defer { fencer.terminate() }
-        let end = time.now + .seconds(30)
-        while true {
-            let text = (try? FileReading.text(FilePath("/proc/\(fencer.pid)/smaps_rollup"))) ?? ""
-            let size = text.split(separator: "\n").filter { $0.hasPrefix("Private_") }.compactMap {
+        try await eventually("the fencer has released the agent's memory", every: .milliseconds(10)) { () -> Bool in
+            let text = try FileReading.text(FilePath("/proc/\(fencer.pid)/smaps_rollup"))
+            let kilobytes = text.split(separator: "\n").filter { $0.hasPrefix("Private_") }.compactMap {
                 $0.split(separator: " ").dropFirst().first.flatMap { Int($0) }
             }.reduce(0, +)
-            // kB; it gives back the agent's memory when it has started.
-            if (1...512).contains(size) { return }
-            if time.now > end {
-                Issue.record("the fencer has \(size) kB of its own")
-                return
-            }
-            await time.sleep(until: time.now + .milliseconds(10))
+            return (1...512).contains(kilobytes)
         }
     }
 }

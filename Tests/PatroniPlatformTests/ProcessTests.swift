@@ -19,12 +19,11 @@ import Testing
     }
 
     /// Waits for a file that a program writes.
-    func text(of path: String, until wanted: (String) -> Bool) async -> String {
-        let end = time.now + .seconds(100)
-        while true {
-            let text = (try? FileReading.text(FilePath(path))) ?? ""
-            if wanted(text) || time.now > end { return text }
-            await time.sleep(until: time.now + .milliseconds(10))
+    func text(of path: String, until wanted: (String) -> Bool) async throws -> String {
+        try await eventually("the content of \(path)", within: .seconds(100), every: .milliseconds(10)) {
+            () -> String? in
+            let text = try FileReading.text(FilePath(path))
+            return wanted(text) ? text : nil
         }
     }
 
@@ -53,7 +52,7 @@ import Testing
         let directory = try TemporaryDirectory()
         let file = directory.path + "/pid"
         _ = try start("sh", "-c", "sleep 60 & echo $! > \(file)")
-        let line = await text(of: file) { $0.hasSuffix("\n") }
+        let line = try await text(of: file) { $0.hasSuffix("\n") }
         let pid = try #require(Int32(line.split(separator: "\n").first ?? ""))
         let process = try #require(ProcessHandle(pid: pid))
         #expect(!process.hasExited)
@@ -83,7 +82,7 @@ import Testing
             "{ ls /proc/self/fd | tr '\\n' ' '; echo; grep -E 'Sig(Blk|Ign)' /proc/self/status; env; } > \(file)"
         let process = try start("sh", "-c", script + "; echo end >> \(file); sleep 60")
         #expect(ProcessTable.entry(process.pid)?.sessionID == process.pid)
-        let found = await text(of: file) { $0.hasSuffix("end\n") }
+        let found = try await text(of: file) { $0.hasSuffix("end\n") }
         #expect(found.hasPrefix("0 1 2 3 \n"), "3 is ls reading the directory: \(found)")
         // The C library keeps signals 32 and 33 for itself.
         for line in found.split(separator: "\n") where line.hasPrefix("Sig") {
@@ -94,11 +93,9 @@ import Testing
         for member in ProcessTable.processes(inSession: process.pid) { kill(member.pid, SIGKILL) }
         await process.waitForExit()
         // A signal takes a moment to arrive.
-        let end = time.now + .seconds(100)
-        while !ProcessTable.processes(inSession: process.pid).isEmpty, time.now < end {
-            await time.sleep(until: time.now + .milliseconds(10))
+        try await eventually("the session is empty", within: .seconds(60), every: .milliseconds(20)) {
+            ProcessTable.processes(inSession: process.pid).isEmpty
         }
-        #expect(ProcessTable.processes(inSession: process.pid).isEmpty)
     }
 
     @Test func `a program that does not exist is an error with its name`() {
@@ -126,7 +123,7 @@ import Testing
         #expect(await counter.wasAlone)
     }
 
-    @Test func `threads for blocking calls are as many as are needed, and end`() async {
+    @Test func `threads for blocking calls are as many as are needed, and end`() async throws {
         let threads = BlockingThreadPool(threadIdleTimeout: .milliseconds(50))
         let gate = DispatchSemaphore(value: 0)
         let done = Mutex(0)
@@ -138,19 +135,18 @@ import Testing
         }
         #expect(threads.threadCount == 5)
         for _ in 0..<5 { gate.signal() }
-        let end = time.now + .seconds(100)
-        while threads.threadCount > 1 || done.withLock({ $0 }) < 5, time.now < end {
-            await time.sleep(until: time.now + .milliseconds(5))
+        try await eventually("the surplus threads have exited", within: .seconds(100), every: .milliseconds(5)) {
+            threads.threadCount <= 1 && done.withLock { $0 } == 5
         }
-        #expect(done.withLock { $0 } == 5)
         #expect(threads.threadCount == 1)
         // The one that stays, and those that are leaving just now.
         for number in 1...200 {
             threads.run { done.withLock { $0 += 1 } }
             if number % 20 == 0 { await time.sleep(until: time.now + .milliseconds(50)) }
         }
-        while done.withLock({ $0 }) < 205, time.now < end { await time.sleep(until: time.now + .milliseconds(5)) }
-        #expect(done.withLock { $0 } == 205)
+        try await eventually("all calls have run", within: .seconds(100), every: .milliseconds(5)) {
+            done.withLock { $0 } == 205
+        }
     }
 
     @Test func `a blocking call is left alone at its deadline`() async {

@@ -4,6 +4,7 @@ import FoundationEssentials
 import Glibc
 import PatroniSupport
 import SystemPackage
+import TestSupport
 import Testing
 
 @testable import PatroniPlatform
@@ -55,14 +56,7 @@ import Testing
                 return info.contains("clockid: 7\n") && !info.contains("it_value: (0, 0)")
             }
         }
-        let deadline = time.now + .seconds(60)
-        var wasArmed = false
-        while !wasArmed, time.now < deadline {
-            usleep(1000)
-            await Task.yield()
-            wasArmed = try isArmed()
-        }
-        #expect(wasArmed)
+        try await eventually("the timer is armed", within: .seconds(60), every: .milliseconds(1)) { try isArmed() }
     }
 
     @Test func `several wait for one answer, each no longer than it wants`() async {

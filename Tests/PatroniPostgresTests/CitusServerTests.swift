@@ -29,9 +29,9 @@ private final class Client: Sendable {
         }
     }
 
-    func hasWritten(_ more: Int) async {
-        let (goal, end) = (count + more, soon())
-        while count < goal, time.now < end { await time.sleep(until: time.now + .milliseconds(5)) }
+    func hasWritten(_ more: Int) async throws {
+        let goal = count + more
+        try await eventually("\(more) more writes", within: .seconds(60), every: .milliseconds(5)) { count >= goal }
     }
 }
 
@@ -58,12 +58,10 @@ private final class Client: Sendable {
         ).first?[0] ?? ""
     }
 
-    private func eventually(_ wanted: String, _ connection: SQLConnection) async throws {
-        let end = soon()
-        while try await table(connection) != wanted, time.now < end {
-            await time.sleep(until: time.now + .milliseconds(20))
+    private func waitForNodes(_ wanted: String, _ connection: SQLConnection) async throws {
+        try await eventually(wanted, within: .seconds(60), every: .milliseconds(20)) {
+            try await table(connection) == wanted
         }
-        #expect(try await table(connection) == wanted)
     }
 
     private func notice(
@@ -83,26 +81,25 @@ private final class Client: Sendable {
             let old = CitusTopology(group: 1, primary: Self.host("a"), secondaries: [Self.host("b")])
             let new = CitusTopology(group: 1, primary: Self.host("b"), secondaries: [Self.host("a")])
             await nodes.reconcile([CitusTopology(group: 0, primary: Self.host("c")), old], observedAt: time.now)
-            try await eventually("0 c primary, 1 a primary, 1 b secondary", watcher)
+            try await waitForNodes("0 c primary, 1 a primary, 1 b secondary", watcher)
 
             let client = Client(try await connect(server))
             async let writing: Void = client.write()
-            await client.hasWritten(3)
+            try await client.hasWritten(3)
             await nodes.handle(notice(.beforeDemote, "a"), topology: old)
             // From now on the client waits: the old primary may stop.
             let held = client.count
             let waits = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted"
-            let end = soon()
-            while try await watcher.query(waits, by: soon()).first?[0] != "1", time.now < end {
-                await time.sleep(until: time.now + .milliseconds(10))
+            try await eventually("a query waits for the lock", within: .seconds(60), every: .milliseconds(20)) {
+                try await watcher.query(waits, by: soon()).first?[0] == "1"
             }
             await nodes.handle(notice(.beforePromote, "b"), topology: new)
             #expect(client.count <= held + 1)
             await nodes.handle(notice(.afterPromote, "b"), topology: new)
-            await client.hasWritten(3)
+            try await client.hasWritten(3)
             client.stop()
             try await writing
-            try await eventually("0 c primary, 1 b primary, 1 a secondary", watcher)
+            try await waitForNodes("0 c primary, 1 b primary, 1 a secondary", watcher)
             let hosts = try await watcher.query("SELECT DISTINCT host FROM written ORDER BY 1", by: soon()).map {
                 $0[0]
             }
@@ -119,17 +116,17 @@ private final class Client: Sendable {
             let nodes = nodes(of: server)
             let old = CitusTopology(group: 1, primary: Self.host("a"))
             await nodes.reconcile([old], observedAt: time.now)
-            try await eventually("1 a primary", watcher)
+            try await waitForNodes("1 a primary", watcher)
             await nodes.handle(notice(.beforeDemote, "a", patience: .milliseconds(300)), topology: old)
             // Returns when nobody holds the lock any more.
             let freed = try await watcher.query("SELECT host FROM citus_uses(1)", by: soon())
             #expect(freed.first?[0] == "a")
             await nodes.reconcile(
                 [CitusTopology(group: 1, primary: Self.host("b"), secondaries: [Self.host("c")])], observedAt: time.now)
-            try await eventually("1 b primary", watcher)
+            try await waitForNodes("1 b primary", watcher)
             await nodes.reconcile(
                 [CitusTopology(group: 1, primary: Self.host("b"), secondaries: [Self.host("c")])], observedAt: time.now)
-            try await eventually("1 b primary, 1 c secondary", watcher)
+            try await waitForNodes("1 b primary, 1 c secondary", watcher)
             await nodes.reset()
         }
     }
@@ -147,7 +144,7 @@ private final class Client: Sendable {
             while (try? await other.query(commit, by: time.now + .seconds(2))) != nil, time.now < end {}
             let nodes = nodes(of: server)
             await nodes.reconcile([CitusTopology(group: 1, primary: Self.host("a"))], observedAt: time.now)
-            try await eventually("1 a primary", watcher)
+            try await waitForNodes("1 a primary", watcher)
             await nodes.reset()
         }
     }

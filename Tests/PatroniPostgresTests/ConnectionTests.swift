@@ -181,11 +181,9 @@ import Testing
             let watcher = try await SQLConnection.open(parameters, by: soon())
             let count =
                 "SELECT count(*) AS n FROM pg_stat_activity WHERE query LIKE 'SELECT pg_sleep%' AND state = 'active'"
-            let end = soon()
-            while try await watcher.query(count, by: soon()).first?.int("n") != 8, time.now < end {
-                await time.sleep(until: time.now + .milliseconds(10))
+            try await eventually("all queries are running", within: .seconds(60), every: .milliseconds(20)) {
+                try await watcher.query(count, by: soon()).first?.int("n") == 8
             }
-            #expect(try await watcher.query(count, by: soon()).first?.int("n") == 8)
             for sleeper in sleepers { sleeper.cancel() }
             for sleeper in sleepers { await #expect(throws: SQLError.cancelled) { try await sleeper.value } }
             #expect(try await watcher.query(count, by: soon()).first?.int("n") == 0)

@@ -13,16 +13,13 @@ import Testing
 @testable import PatroniPostgres
 
 @Suite("Inspection", .fewAtATime) struct InspectionTests {
-    /// Looks until it is as wanted; the last look is returned in any case.
+    /// Returns the first status that satisfies `wanted`.
     func look(
         _ inspection: ServerInspector, _ postmaster: Postmaster, until wanted: (RunningServer) -> Bool
     ) async throws -> RunningServer {
-        let end = soon()
-        while true {
-            let status = await inspection.status(of: postmaster, by: soon(5))
-            if let running = status.running, wanted(running) || time.now > end { return running }
-            if time.now > end { Issue.record("\(status)") }
-            await time.sleep(until: time.now + .milliseconds(20))
+        try await eventually("the expected status", within: .seconds(60), every: .milliseconds(20)) {
+            () -> RunningServer? in
+            await inspection.status(of: postmaster, by: soon(5)).running.flatMap { wanted($0) ? $0 : nil }
         }
     }
 

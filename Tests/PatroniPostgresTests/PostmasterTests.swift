@@ -98,14 +98,11 @@ import Testing
                 while [ "$(cat /proc/$$/comm)" != sleep ]; do sleep 0.01; done & echo $! > \(file); exec sleep 60
                 """
             let parent = try DetachedProcess.start(shell, ["-c", script], environment: EnvironmentVariables.current)
-            var zombie: ProcessEntry?
-            let deadline = soon()
-            while zombie?.state != "Z", time.now < deadline {
-                zombie = (try? FileReading.text(FilePath(file))).flatMap { Int32($0.trimmed) }.flatMap(
-                    ProcessTable.entry)
-                await time.sleep(until: time.now + .milliseconds(20))
+            let pid = try await eventually("the child is a zombie", every: .milliseconds(20)) { () -> Int32? in
+                Int32(try FileReading.text(FilePath(file)).trimmed).flatMap {
+                    ProcessTable.entry($0)?.state == "Z" ? $0 : nil
+                }
             }
-            let pid = try #require(zombie.map(\.pid))
             let text = "\(pid)\n\(server.data)\n1000\n5432\n/tmp\n127.0.0.1\n  1 2\nready\n"
             try await server.write(server.data + "/postmaster.pid", text)
             let postmaster = try await server.start()

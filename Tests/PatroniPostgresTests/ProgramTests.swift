@@ -47,25 +47,26 @@ import Testing
             try await shell("sleep 4242 & sleep 4242", by: begin + .milliseconds(200))
         }
         #expect(time.now - begin < .seconds(9), "SIGTERM was enough")
-        #expect(await areGone("4242"))
+        try await waitUntilGone("4242")
     }
 
     @Test func `cancelling the task ends the program and what it started`() async throws {
         let running = Task { try await shell("sleep 4343 & sleep 4343", by: .distantFuture) }
-        let end = soon()
-        while sleepers("4343").count < 2, time.now < end { await time.sleep(until: time.now + .milliseconds(10)) }
+        try await eventually("both programs have started", within: .seconds(60), every: .milliseconds(20)) {
+            sleepers("4343").count >= 2
+        }
         running.cancel()
         await #expect(throws: ProgramError.cancelled(executable: "sh")) { try await running.value }
-        #expect(await areGone("4343"))
+        try await waitUntilGone("4343")
     }
 
     @Test func `a program that is killed takes what it started along`() async throws {
         let result = try await shell("sleep 4344 > /dev/null 2>&1 & kill -9 $$", by: soon())
         #expect(result.termination == .signalled(9))
-        #expect(await areGone("4344"))
+        try await waitUntilGone("4344")
         // It may have our pipes, too, as pg_basebackup's helper has.
         #expect(try await shell("sleep 4345 & kill -9 $$", by: soon()).termination == .signalled(9))
-        #expect(await areGone("4345"))
+        try await waitUntilGone("4345")
     }
 
     @Test func `what a program leaves running on purpose is not waited for`() async throws {
@@ -75,13 +76,10 @@ import Testing
     }
 
     /// A signal takes a moment to arrive.
-    func areGone(_ argument: String) async -> Bool {
-        let end = soon()
-        while time.now < end {
-            if sleepers(argument).isEmpty { return true }
-            await time.sleep(until: time.now + .milliseconds(10))
+    func waitUntilGone(_ argument: String) async throws {
+        try await eventually("sleep \(argument) has exited", within: .seconds(60), every: .milliseconds(20)) {
+            sleepers(argument).isEmpty
         }
-        return false
     }
 
     func sleepers(_ argument: String) -> [ProcessEntry] {

@@ -4,6 +4,7 @@ import Glibc
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
+import TestSupport
 import Testing
 
 @testable import PatroniPostgres

@@ -178,16 +178,6 @@ func withReplicatingPair(_ body: (_ old: TestMember, _ new: TestMember) async th
     }
 }
 
-func eventually(_ what: String, _ condition: () async throws -> Bool) async throws {
-    let deadline = soon()
-    while time.now < deadline {
-        if (try? await condition()) == true { return }
-        await time.sleep(until: time.now + .milliseconds(50))
-    }
-    Issue.record("waited in vain for \(what)")
-    throw CancellationError()
-}
-
 /// A directory that belongs to the user PostgreSQL runs as.
 func makePostgresDirectory() throws -> String {
     var template = Array("/tmp/patroni-member.XXXXXX".utf8CString)

@@ -20,11 +20,11 @@ import Testing
                 _ = try await inspection.query("SELECT pg_reload_conf()", by: soon())
             }
             /// By writing, and by looking only.
-            func wait(for outcome: WriteReport.Outcome) async {
-                await reach(outcome, trial, .commit)
-                await reach(outcome, trial, .readOnlyCheck)
+            func wait(for outcome: WriteReport.Outcome) async throws {
+                try await reach(outcome, trial, .commit)
+                try await reach(outcome, trial, .readOnlyCheck)
             }
-            await wait(for: .written)
+            try await wait(for: .written)
             // What the server writes by itself may come between.
             var isQuiet = false
             for _ in 0..<20 where !isQuiet {
@@ -34,15 +34,15 @@ import Testing
             }
             #expect(isQuiet, "a look writes nothing")
             try await set("synchronous_standby_names = 'nowhere'")
-            await wait(for: .unconfirmedByStandbys)
+            try await wait(for: .unconfirmedByStandbys)
             #expect(await trial.run(by: soon(10))?.synchronousStandbyNames == "nowhere")
             try await set("synchronous_standby_names = ''")
-            await wait(for: .written)
+            try await wait(for: .written)
             try await set("default_transaction_read_only = on")
-            await wait(for: .readOnly("default_transaction_read_only"))
+            try await wait(for: .readOnly("default_transaction_read_only"))
             // Sessions that are open go on; a new client waits for ever.
             _ = try postmaster.process.send(SIGSTOP)
-            await wait(for: .timedOut(""))
+            try await wait(for: .timedOut(""))
             _ = try postmaster.process.send(SIGCONT)
             _ = await postmaster.stop(.immediate, by: soon())
         }
@@ -50,11 +50,10 @@ import Testing
 
     private static let position = "SELECT pg_current_wal_insert_lsn()"
 
-    private func reach(_ outcome: WriteReport.Outcome, _ trial: WriteProbe, _ kind: WriteProbeKind) async {
-        let end = soon(20)
-        var report = await trial.run(kind, by: soon(10))
-        while report?.outcome != outcome, time.now < end { report = await trial.run(kind, by: soon(10)) }
-        #expect(report?.outcome == outcome)
+    private func reach(_ outcome: WriteReport.Outcome, _ trial: WriteProbe, _ kind: WriteProbeKind) async throws {
+        try await eventually("\(outcome)", every: .milliseconds(20)) {
+            await trial.run(kind, by: soon(10))?.outcome == outcome
+        }
     }
 
     @Test func `a look sees commits that wait for a connected standby`() async throws {
@@ -68,16 +67,16 @@ import Testing
             }
             _ = try await primary.query("SELECT pg_reload_conf()", by: soon())
             let trial = WriteProbe(settings: server.settings)
-            await reach(.written, trial, .commit)
+            try await reach(.written, trial, .commit)
             let replay = ServerInspector(standby.settings, .heartbeat)
             _ = try await replay.query("SELECT pg_wal_replay_pause()", by: soon())
             let client = try await SQLConnection.open(
                 server.settings.localConnection(.patroni, statementTimeout: false), by: soon())
             async let commit = client.query("SELECT pg_logical_emit_message(true, '', '')", by: soon(100))
-            await reach(.unconfirmedByStandbys, trial, .readOnlyCheck)
+            try await reach(.unconfirmedByStandbys, trial, .readOnlyCheck)
             _ = try await replay.query("SELECT pg_wal_replay_resume()", by: soon())
             _ = try await commit
-            await reach(.written, trial, .readOnlyCheck)
+            try await reach(.written, trial, .readOnlyCheck)
             await standby.remove()
         }
     }

@@ -40,7 +40,7 @@ extension SystemHost {
     }
 
     func loadLease(of member: MemberName, in directory: FilePath) async -> PersistedLease? {
-        let found = await offPool(by: SystemClock().now + .seconds(1)) { () -> PersistedLease? in
+        let found = await offPool(by: time.now + .seconds(1), time: time) { () -> PersistedLease? in
             guard let boot = Self.bootID, let text = try? FileReading.text(Self.leaseFile(directory)) else {
                 return nil
             }

@@ -17,6 +17,7 @@ import SystemPackage
 struct SystemHost: AgentHost {
     private(set) var serviceReporter: ServiceStatusReporter?
     private(set) var clients: AuthenticatedClients?
+    private(set) var time: any TimeSource = SystemClock()
 
     /// The clients that authenticate to the DCS or to other members.
     struct AuthenticatedClients: Sendable {
@@ -110,7 +111,7 @@ struct SystemHost: AgentHost {
     /// Returns whether a marker file in the data directory records that this cluster has had other members. If the disk
     /// does not respond, the result is true.
     func hasHadOtherMembers(in directory: FilePath) async -> Bool {
-        await offPool(by: SystemClock().now + .seconds(1)) {
+        await offPool(by: time.now + .seconds(1), time: time) {
             FileReading.exists(Self.otherMembersMarkerFile(directory))
         }
             ?? true
@@ -123,7 +124,7 @@ struct SystemHost: AgentHost {
         guard let clients else { return }
         Task {
             let log = Logger(label: "patroni")
-            let end = SystemClock().now + .seconds(10)
+            let end = time.now + .seconds(10)
             if let problem = await DCSFactory.reloadCredentials(of: clients.dcs, configuration.dcs, by: end) {
                 log.error("could not apply the new DCS credentials: \(problem)")
             }

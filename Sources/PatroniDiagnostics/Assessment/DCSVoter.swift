@@ -39,6 +39,7 @@ extension [DCSVoter] {
         guard contains(where: { $0.name == member.text }), remaining <= count / 2 else { return nil }
         let unhealthy = filter { !$0.isHealthy }.map(\.name)
         return .init(
+            cause: unhealthy.isEmpty ? .dcsPlacement : .dcsMemberDown,
             text: "etcd would lose quorum, because \(remaining) of its \(count) voting members would remain",
             advice: unhealthy.isEmpty
                 ? "Add nodes or a witness (\"patroni join --witness\") until etcd has three members."
@@ -52,13 +53,14 @@ extension [DCSVoter] {
         guard rest.count <= count / 2 else {
             let names = rest.filter { !$0.isHealthy }.map(\.name).joinedAsList("and")
             return .init(
-                text: "etcd would lose quorum, because it is already unavailable on \(names)",
+                cause: .dcsMemberDown, text: "etcd would lose quorum, because it is already unavailable on \(names)",
                 advice: "Restore etcd on \(names).")
         }
         let bySite = Dictionary(grouping: compactMap(\.site)) { $0 }
         let smallest = bySite.min { ($0.value.count, $0.key) < ($1.value.count, $1.key) }
         let location = smallest.flatMap { bySite.count > 2 ? "site \($0.key)" : nil } ?? "a third site"
         return .init(
+            cause: .dcsPlacement,
             text: "etcd would lose quorum, because \(count - rest.count) of its \(count) voting members are in \(site)",
             advice: """
                 Add a witness in \(location) ("patroni join --witness --site NAME"). Every site must have fewer than \

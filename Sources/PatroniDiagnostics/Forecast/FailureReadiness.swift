@@ -26,6 +26,12 @@ package struct FailureReadiness: Sendable, Hashable {
 
     /// A way in which a failure would exceed the acceptable downtime or data loss, with advice on how to fix it.
     package struct Problem: Sendable, Hashable {
+        package enum Cause: Sendable {
+            case currentState, unusableSlot, downtime, dataLoss, blockedCommits, maintenanceMode
+            case noCandidate, noSynchronousStandby, dcsPlacement, dcsMemberDown
+        }
+
+        package var cause: Cause
         package var text: String
         package var advice: String
     }
@@ -74,14 +80,14 @@ package struct FailureReadiness: Sendable, Hashable {
         if !unusableSlots.isEmpty { verdict = .notReady }
         guard let leader = live.leader else {
             currentProblem = Problem(
-                text: "The cluster has no leader.",
+                cause: .currentState, text: "The cluster has no leader.",
                 advice: "Run \"patronictl why\" to see why each member cannot be promoted.")
             verdict = .notReady
             return
         }
         if unreachableMembers.contains(leader) {
             currentProblem = Problem(
-                text: "The leader \(leader) is unreachable.",
+                cause: .currentState, text: "The leader \(leader) is unreachable.",
                 advice: "Check that its REST API is reachable from this host.")
             verdict = .unknown
         }
@@ -102,7 +108,7 @@ package struct FailureReadiness: Sendable, Hashable {
             let isFailure = !isUnknown && (problem.isSevere || Self.codesOfLostRedundancy.contains(problem.code))
             if isFailure { verdict = .notReady } else if isUnknown, verdict == .ready { verdict = .unknown }
             if isFailure || isUnknown, currentProblem == nil {
-                currentProblem = Problem(text: problem.message, advice: problem.advice)
+                currentProblem = Problem(cause: .currentState, text: problem.message, advice: problem.advice)
             } else if !warnings.contains(problem.text), problem.code != .slotUnusable || problem.member == nil {
                 warnings.append(problem.text)
             }
@@ -126,7 +132,8 @@ package struct FailureReadiness: Sendable, Hashable {
             (live.reports[member.name]?.slotProblems ?? [:]).sorted { $0.key < $1.key }.map { slot, state in
                 let problem = ClusterProblem(
                     slot: slot, on: member.name, state: state, isLeader: member.name == live.leader)
-                return Problem(text: "r" + problem.message.dropFirst().dropLast(), advice: problem.advice)
+                return Problem(
+                    cause: .unusableSlot, text: "r" + problem.message.dropFirst().dropLast(), advice: problem.advice)
             }
         }
     }
@@ -159,6 +166,7 @@ package struct FailureReadiness: Sendable, Hashable {
                 let span = Duration.zero...pause
                 found.append(
                     Problem(
+                        cause: .downtime,
                         text:
                             """
                             write downtime would be \(span.formatted), which exceeds the limit of \
@@ -172,6 +180,7 @@ package struct FailureReadiness: Sendable, Hashable {
         if case .unreplicatedWAL(_, let limit) = forecast.loss, let most = budget.maximumDataLoss, limit > most {
             found.append(
                 Problem(
+                    cause: .dataLoss,
                     text:
                         "up to \(limit.humanReadable) of committed changes could be lost, which exceeds the limit of \(most.humanReadable)",
                     advice: "To prevent data loss, set synchronous_mode to \"on\" or \"quorum\"."
@@ -180,7 +189,7 @@ package struct FailureReadiness: Sendable, Hashable {
         if case .unconfirmedCommits(let level) = forecast.loss, budget.maximumDataLoss != nil {
             found.append(
                 Problem(
-                    text: "committed changes could be lost, because synchronous_commit is \(level)",
+                    cause: .dataLoss, text: "committed changes could be lost, because synchronous_commit is \(level)",
                     advice: "Set synchronous_commit to on."))
         }
         return found
@@ -189,12 +198,12 @@ package struct FailureReadiness: Sendable, Hashable {
     private static func permanentOutageProblem(_ forecast: Forecast, _ live: LiveCluster) -> Problem {
         if live.settings.isPaused, forecast.possibleNextLeaders.isEmpty {
             return Problem(
-                text: "no replica would be promoted, because maintenance mode is on",
+                cause: .maintenanceMode, text: "no replica would be promoted, because maintenance mode is on",
                 advice: "Run \"patronictl resume\" to turn off maintenance mode.")
         }
         if !forecast.possibleNextLeaders.isEmpty {
             return Problem(
-                text: "all commits would block, because no synchronous standby would remain",
+                cause: .blockedCommits, text: "all commits would block, because no synchronous standby would remain",
                 advice: "Add a replica, or turn off synchronous_mode_strict.")
         }
         let obstacles = forecast.ineligibleMembers.map(\.text).joined(separator: "; ")
@@ -203,14 +212,14 @@ package struct FailureReadiness: Sendable, Hashable {
             forecast.ineligibleMembers.contains(where: { $0.obstacle == .notSynchronous })
         {
             return Problem(
-                text: text,
+                cause: .noSynchronousStandby, text: text,
                 advice: """
                     It is normal to have no synchronous standby for a few seconds after a leader change. If this \
                     lasts longer, check that a replica is streaming and is not tagged nosync.
                     """)
         }
         return Problem(
-            text: text,
+            cause: .noCandidate, text: text,
             advice: obstacles.isEmpty
                 ? "Add a replica." : "Fix the cause, or add a replica that is eligible for promotion.")
     }
@@ -296,7 +305,9 @@ extension FailureReadiness.Finding {
 
 extension FailureReadiness.Problem {
     fileprivate init(_ headline: Headline) {
-        self.init(text: headline.message, advice: ([headline.advice] + headline.details).joined(separator: " "))
+        self.init(
+            cause: .currentState, text: headline.message,
+            advice: ([headline.advice] + headline.details).joined(separator: " "))
     }
 
     fileprivate var json: JSON { ["text": .string(text), "advice": .string(advice)] }

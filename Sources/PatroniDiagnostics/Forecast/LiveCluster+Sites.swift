@@ -88,6 +88,7 @@ extension LiveCluster {
         if forecast.loss == .unbounded {
             let isRemote = [.remoteOnly, .preferRemote].contains(settings.crossSiteMode)
             return .init(
+                cause: .dataLoss,
                 text: "acknowledged commits could be lost, because commits do not have to wait for another site",
                 advice: isRemote
                     ? "Check that a replica in another site is streaming and is not tagged nosync."
@@ -95,6 +96,7 @@ extension LiveCluster {
         }
         guard !forecast.possibleNextLeaders.isEmpty, settings.crossSiteMode == .remoteOnly else { return nil }
         return .init(
+            cause: .blockedCommits,
             text: "all commits would block, because no standby outside the primary's site would remain",
             advice:
                 "Add a replica in a third site. To continue in one site instead, use prefer_remote or turn off strict mode."

@@ -1,6 +1,7 @@
 // A failover while queries block the WAL replay on every replica.
 
 import PatroniSupport
+import TestSupport
 import Testing
 
 extension IntegrationTests {

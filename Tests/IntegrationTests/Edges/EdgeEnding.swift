@@ -1,6 +1,7 @@
 // An agent whose callbacks hang ends all the same.
 
 import Glibc
+import TestSupport
 import Testing
 
 extension IntegrationTests {

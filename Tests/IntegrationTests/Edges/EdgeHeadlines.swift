@@ -1,6 +1,7 @@
 // The situations of docs/status-messages.md on real servers, and the first response of patronictl during a DCS outage.
 
 import Glibc
+import TestSupport
 import Testing
 
 @testable import PatroniSupport

@@ -4,6 +4,7 @@
 import Glibc
 import PatroniClusterModel
 import PatroniSupport
+import TestSupport
 import Testing
 
 extension IntegrationTests {

@@ -2,6 +2,7 @@
 // and the fencer recognise it all the same, or say that they don't.
 
 import Glibc
+import TestSupport
 import Testing
 
 extension IntegrationTests {

@@ -1,6 +1,7 @@
 // Servers that no agent can look after: a suspended primary that is resumed by another program, and an orphaned promotion.
 
 import Glibc
+import TestSupport
 import Testing
 
 extension IntegrationTests {

@@ -1,6 +1,7 @@
 // A promotion with minutes of WAL to replay.
 
 import Glibc
+import TestSupport
 import Testing
 
 @testable import PatroniSupport

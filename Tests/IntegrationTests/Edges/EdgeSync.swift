@@ -2,6 +2,7 @@
 
 import Glibc
 import PatroniClusterModel
+import TestSupport
 import Testing
 
 /// A library that makes the checkpointer hang in the fsync of a table as long as there is a file `slow` beside the data

@@ -1,6 +1,7 @@
 // Major upgrades of whole clusters under writes, with members that are killed, absent, or short of disk space.
 
 import PatroniClusterModel
+import TestSupport
 import Testing
 
 extension IntegrationTests {

@@ -1,6 +1,7 @@
 // Whole clusters on PostgreSQL 17, 18 and 19, and the archive after a promotion has skipped timeline numbers.
 
 import Glibc
+import TestSupport
 import Testing
 
 extension IntegrationTests {

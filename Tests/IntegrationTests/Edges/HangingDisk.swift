@@ -3,6 +3,7 @@
 import Glibc
 import PatroniPlatform
 import SystemPackage
+import TestSupport
 
 /// While the disk hangs every write to it waits; what was read before can be read.
 struct HangingDisk: Sendable {

@@ -1,6 +1,7 @@
 // A row of docs/status-messages.md on real servers: its setup, and the output of `top`, `ready`, `why` and the page.
 
 import PatroniSupport
+import TestSupport
 import Testing
 
 struct RealSituation: Sendable, CustomTestStringConvertible {

@@ -37,7 +37,7 @@ private final class PromisingPeers: PeerClient {
     { [] }
 }
 
-@MainActor @Suite(.fewAtATime) struct HeartbeatServiceTests {
+@ComponentActor @Suite(.inVirtualTime) struct HeartbeatServiceTests {
     @Test func `a standby makes promises only to the holder of the leader lock, and detects its failure`() async throws
     {
         let rig = try await Rig()

@@ -11,7 +11,7 @@ import Testing
 
 @testable import PatroniLoop
 
-@MainActor @Suite(.fewAtATime) struct JobRunnerTests {
+@ComponentActor @Suite(.inVirtualTime) struct JobRunnerTests {
     @Test func `the next job can start only after the outcome of the previous one has been collected`() async throws {
         let rig = try await Rig()
         let node = try await rig.node("alpha")

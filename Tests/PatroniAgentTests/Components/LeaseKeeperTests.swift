@@ -12,7 +12,7 @@ import Testing
 
 @testable import PatroniLoop
 
-@MainActor @Suite(.fewAtATime) struct LeaseKeeperTests {
+@ComponentActor @Suite(.inVirtualTime) struct LeaseKeeperTests {
     @Test func `an acquired lease reaches the fencer and the health checks, and a release frees the lock`() async throws
     {
         let rig = try await Rig()

@@ -11,7 +11,7 @@ import Testing
 
 @testable import PatroniLoop
 
-@MainActor @Suite(.fewAtATime) struct RequestQueueTests {
+@ComponentActor @Suite(.inVirtualTime) struct RequestQueueTests {
     @Test func `requests are dequeued in order, and a closed queue refuses new ones`() async throws {
         let rig = try await Rig()
         let node = try await rig.node("alpha")

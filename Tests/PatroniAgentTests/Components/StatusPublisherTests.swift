@@ -11,7 +11,7 @@ import Testing
 
 @testable import PatroniLoop
 
-@MainActor @Suite(.fewAtATime) struct StatusPublisherTests {
+@ComponentActor @Suite(.inVirtualTime) struct StatusPublisherTests {
     @Test func `every member publishes its key, and only the lock holder publishes its position and the failsafe key`()
         async throws
     {

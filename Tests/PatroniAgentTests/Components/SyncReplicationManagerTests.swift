@@ -11,7 +11,7 @@ import Testing
 
 @testable import PatroniLoop
 
-@MainActor @Suite(.fewAtATime) struct SyncReplicationManagerTests {
+@ComponentActor @Suite(.inVirtualTime) struct SyncReplicationManagerTests {
     @Test func `a write to the sync key updates the cached state, and a stale write changes nothing`() async throws {
         let rig = try await Rig()
         let node = try await rig.node("alpha", dcs: #", "synchronous_mode": true"#)

@@ -47,7 +47,7 @@ import Testing
         facts.fail("pg3", "restarting after failure", "requested timeline 2 is not a child of this server's history")
         facts.why(
             "pg3", "trouble", .string(Reason.needsReinit("pg_rewind: could not read WAL record").logLine(for: "pg3")))
-        #expect(Assessment(facts).headline.advice.contains("(patronictl reinit shop pg3)"))
+        #expect(Assessment(facts).problems.first?.code == .needsReinit)
     }
 
     @Test func `an unreadable plan leaves no failover candidate`() {

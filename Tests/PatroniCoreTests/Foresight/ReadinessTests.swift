@@ -40,10 +40,10 @@ import Testing
     @Test func `a missing synchronous standby is reported as possibly temporary`() {
         let readiness = FailureReadiness(.synchronous(.on, []), FailureBudget())
         #expect(readiness.verdict == .notReady)
-        #expect(readiness.lines.contains { $0.contains("for a few seconds after a leader change") })
+        #expect(readiness.findings.flatMap(\.problems).map(\.cause).contains(.noSynchronousStandby))
     }
 
-    @Test func `a slot that is unusable on a member is no`() throws {
+    @Test func `an unusable slot on a member prevents readiness`() throws {
         let page: JSON = [
             "state": "running", "role": "replica", "xlog": ["received_location": 1, "replayed_location": 1],
             "slot_problems": ["feed": "needs WAL"],
@@ -52,7 +52,7 @@ import Testing
         let readiness = FailureReadiness(
             LiveCluster.healthy.with { $0.reports["beta"]?.slotProblems = problems }, FailureBudget())
         #expect(readiness.verdict == .notReady)
-        #expect(readiness.lines.contains("  replication slot \"feed\" on beta needs WAL"))
+        #expect(readiness.unusableSlots.map(\.cause) == [.unusableSlot])
         #expect(readiness.json["slots"]?.array?.count == 1)
     }
 

@@ -24,20 +24,26 @@ import Testing
         FailureReadiness(live, FailureBudget()).lines.joined(separator: "\n")
     }
 
+    /// Returns why the failure of the member or site with this name cannot be tolerated.
+    private func causes(_ live: LiveCluster, losing name: String) -> [FailureReadiness.Problem.Cause] {
+        let readiness = FailureReadiness(live, FailureBudget())
+        return (readiness.findings + readiness.siteFindings).filter { $0.name == name }.flatMap(\.problems).map(\.cause)
+    }
+
     @Test func `three sites tolerate the loss of any one`() throws {
         let live = cluster(["dc1", "dc2", "dc3"])
         let forecast = live.forecast(.siteFailure("dc1"))
         #expect(forecast.possibleNextLeaders == ["beta"] && forecast.loss == .nothing)
         #expect(try #require(forecast.maximumDowntime) < live.settings.ttl)
         #expect(live.forecast(.siteFailure("dc3")).writes == .uninterrupted)
-        #expect(report(live).hasPrefix("Ready: the cluster can tolerate the failure of any single member or site."))
-        #expect(!report(live).contains("WARNING"))
+        let readiness = FailureReadiness(live, FailureBudget())
+        #expect(readiness.verdict == .ready && readiness.siteFindings.count == 3 && readiness.warnings.isEmpty)
     }
 
     @Test func `a standby in the primary's site does not protect commits`() {
         let live = cluster(["dc1", "dc1", "dc2"], .any)
         #expect(live.forecast(.siteFailure("dc1")).loss == .unbounded)
-        #expect(report(live).contains("If site dc1 failed, acknowledged commits could be lost"))
+        #expect(causes(live, losing: "dc1") == [.dataLoss])
     }
 
     @Test func `two sites with remote_only keep their commits but block writes`() {
@@ -45,7 +51,7 @@ import Testing
         for site: Site in ["dc1", "dc2"] {
             let forecast = live.forecast(.siteFailure(site))
             #expect(forecast.maximumDowntime == nil && forecast.loss == .nothing)
-            #expect(report(live).contains("If site \(site) failed, all commits would block"))
+            #expect(causes(live, losing: site.text) == [.blockedCommits])
         }
         #expect(cluster(["dc1", "dc2", "dc2"], .preferRemote).forecast(.siteFailure("dc1")).maximumDowntime != nil)
     }
@@ -54,14 +60,14 @@ import Testing
     func `a site with half of the etcd members needs a witness`(voters: [Site]) {
         let live = cluster(["dc1", "dc2", "dc3"], voters: voters)
         #expect(live.forecast(.siteFailure("dc1")).possibleNextLeaders.isEmpty)
-        #expect(report(live).contains("If site dc1 failed, etcd would lose quorum, because 2 of its"))
+        #expect(causes(live, losing: "dc1") == [.dcsPlacement])
         #expect(report(live).contains("Add a witness in " + (voters.contains("dc3") ? "site dc2" : "a third site")))
     }
 
     @Test func `no second failover is predicted if etcd would lose quorum`() {
         let live = cluster(["dc1", "dc2", "dc3"]).with { $0.dcsVoters[0].name = "alpha" }
-        let text = live.forecast(.siteFailure("dc3")).lines.joined()
-        #expect(text.contains("etcd would lose quorum") && !text.contains("could still be promoted"))
+        #expect(live.forecast(.siteFailure("dc3")).remainingFailoverCandidates == nil)
+        #expect(live.with { $0.dcsVoters = [] }.forecast(.siteFailure("dc3")).remainingFailoverCandidates != nil)
     }
 
     @Test func `a misspelled site and local commits are reported`() {
@@ -75,12 +81,12 @@ import Testing
         let live = cluster([], .any).with { $0.dcsVoters = ["alpha", "beta"].map { DCSVoter(name: $0, site: nil) } }
         #expect(live.forecast(.hostFailure("alpha")).possibleNextLeaders.isEmpty)
         #expect(live.forecast(.hostFailure("gamma")).writes == .uninterrupted)
-        #expect(report(live).contains("If beta failed, etcd would lose quorum, because 1 of its 2"))
+        #expect(causes(live, losing: "beta") == [.dcsPlacement])
     }
 
     @Test func `an etcd member that is already down counts`() {
         let live = cluster(["dc1", "dc2", "dc3"]).with { $0.dcsVoters[2].isHealthy = false }
-        #expect(report(live).contains("already unavailable on etcd2"))
+        #expect(causes(live, losing: "dc1") == [.dcsMemberDown])
     }
 
     @Test func `a possible leader that ignores the setting is reported`() {

@@ -8,6 +8,7 @@ import PatroniPlatform
 import PatroniSupport
 import Synchronization
 import SystemPackage
+import TestSupport
 import Testing
 
 @testable import PatroniPostgres
