@@ -4,9 +4,11 @@
 
 SWIFT ?= swift
 # Only editors need the index store. Every build must use the same flags, because a change recompiles everything.
-BUILD = $(SWIFT) build --disable-index-store $(BUILD_FLAGS)
+BUILD = $(SWIFT) build -c $(BUILD_CONFIGURATION) --disable-index-store $(BUILD_FLAGS)
+# The scripts of `make test` and `make test-soak` take the programs from .build/$(BUILD_CONFIGURATION). CI sets it to release.
+export BUILD_CONFIGURATION ?= debug
 # Because of Tests/XCTMain.swift, SwiftPM would run no test and succeed without these flags.
-TEST = $(SWIFT) test --skip-build --disable-xctest --enable-swift-testing
+TEST = $(SWIFT) test -c $(BUILD_CONFIGURATION) --skip-build --disable-xctest --enable-swift-testing
 RUN_TESTS = scripts/check-leftovers scripts/side-by-side
 SOURCES = Package.swift Sources Tests
 # The integration tests are split into processes with similar durations.
@@ -155,7 +157,7 @@ integration: install-dependencies build-tests ## run only the integration tests
 edges: install-dependencies build-tests ## real servers in rare conditions: hung disks, slow fsync, renamed programs (EDGE=NAME: one suite)
 	PATRONI_EDGES=1 $(RUN_TESTS) '--filter IntegrationTests/Edge$(EDGE)'
 
-headlines: ## reproduce the situations of docs/status-messages.md on real servers (about 40 minutes)
+headlines: ## reproduce the situations of docs/dev/status-messages.md on real servers (about 40 minutes)
 	$(MAKE) edges EDGE=Headlines
 
 versions: build-tests ## the tests with real servers on each major version of PostgreSQL (VERSIONS="17 18" TESTS=all)

@@ -44,8 +44,11 @@ func executable(_ name: String, _ modules: Target.Dependency...) -> Target {
     .executableTarget(name: name, dependencies: modules, swiftSettings: settings)
 }
 
-func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
-    .testTarget(name: name, dependencies: dependencies + ["TestSupport"], swiftSettings: settings)
+/// The tests themselves are never optimized, because compiling them would take longer than running them.
+func tests(_ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
+    .testTarget(
+        name: name, dependencies: dependencies + ["TestSupport"], exclude: exclude,
+        swiftSettings: settings + [.unsafeFlags(["-Onone"], .when(configuration: .release))])
 }
 
 let package = Package(
@@ -125,13 +128,10 @@ let package = Package(
             name: "KubernetesTestServer", dependencies: ["PatroniHTTP", "PatroniPlatform", "PatroniSupport"] + http,
             path: "Tests/KubernetesTestServer", swiftSettings: settings),
         .target(name: "TestSupport", path: "Tests/TestSupport", swiftSettings: settings),
-        .testTarget(
-            name: "KubernetesTestServerTests",
-            dependencies: [
-                "KubernetesTestServer", "TestSupport", "PatroniHTTP", "PatroniConfiguration", "PatroniPlatform",
-                "PatroniSupport",
-            ],
-            exclude: ["Recordings"], swiftSettings: settings),
+        tests(
+            "KubernetesTestServerTests",
+            ["KubernetesTestServer", "PatroniHTTP", "PatroniConfiguration", "PatroniPlatform", "PatroniSupport"],
+            exclude: ["Recordings"]),
         tests("PatroniCoreTests", ["PatroniSupport", "PatroniClusterModel", "PatroniHA", "PatroniDiagnostics"]),
         tests("PatroniPlatformTests", ["PatroniPlatform"]),
         tests("PatroniConfigurationTests", ["PatroniConfiguration"]),

@@ -66,7 +66,7 @@ TWELVE = [
     member('pg-c-12', state='creating replica', tags={'replicatefrom': 'pg-b-8'}, lag='unknown')]
 WORKS = 'Writes OK. Leader: alpha.'
 
-# Name: the reported data, and expected parts of the page. docs/status-messages.md has the texts, and this tests the look.
+# Name: the reported data, and expected parts of the page. docs/dev/status-messages.md has the texts, and this tests the look.
 MADE = {
     'one': (told([member('alpha', 'leader')], WORKS, 'No action needed. The cluster has no replicas, so failover is not possible.'), [WORKS, 'no replica']),
     'three': (told(three(), WORKS, 'No action needed. Failover candidates: beta, gamma.'), [WORKS, 'No action needed.']),

@@ -269,7 +269,10 @@ actor ModelServer: AllServerCapabilities {
         if let refusal = JobToken.current.reasonToAbort(at: time.now, asPrimary: true) { throw JobFailure(refusal) }
         did.append("promote")
         await onSignalled()
-        if troubles.promotionHangs { throw JobFailure("PostgreSQL was not promoted in time, and goes on") }
+        if troubles.promotionHangs {
+            await time.sleep(until: min(deadline, time.now + .seconds(30)))
+            throw JobFailure("the promotion timed out")
+        }
         timeline = claim.newTimeline.rawValue
         become(.primary)
     }

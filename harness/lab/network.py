@@ -46,7 +46,7 @@ class VirtualNetwork:
     A child process forwards each packet between TUN devices, because many kernels lack netem. The namespaces are anonymous,
     so they disappear with their last process.
     """
-    HUB, SERVICE, MTU = '10.77.0.1', '10.96.0.1', 60000
+    HUB, MTU = '10.77.0.1', 60000
 
     @staticmethod
     def is_possible() -> bool:
@@ -62,8 +62,7 @@ class VirtualNetwork:
             devices.append(os.open('/dev/net/tun', os.O_RDWR | os.O_NONBLOCK))
             fcntl.ioctl(devices[-1], TUNSETIFF, struct.pack('16sH22x', b'wire', IFF_TUN_NO_PI))
             for command in ('link set lo up', f'address add {self.address(number)}/24 dev wire',
-                            f'link set wire mtu {self.MTU} up',
-                            f'route add {self.SERVICE} dev wire' if number else f'address add {self.SERVICE} dev lo'):
+                            f'link set wire mtu {self.MTU} up'):
                 subprocess.check_call(['ip', *command.split()])
             self._namespaces[self.address(number)] = os.open('/proc/thread-self/ns/net', os.O_RDONLY)
         call_libc('setns', self._namespaces[self.HUB], 0)

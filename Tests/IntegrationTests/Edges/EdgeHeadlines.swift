@@ -1,4 +1,4 @@
-// The situations of docs/status-messages.md on real servers, and the first response of patronictl during a DCS outage.
+// The situations of docs/dev/status-messages.md on real servers, and the first response of patronictl during a DCS outage.
 
 import Glibc
 import TestSupport

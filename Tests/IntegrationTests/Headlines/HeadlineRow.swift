@@ -1,4 +1,4 @@
-// One row of docs/status-messages.md, and whether what a program says agrees with it.
+// One row of docs/dev/status-messages.md, and whether what a program says agrees with it.
 
 struct HeadlineRow: Sendable {
     var section: String
@@ -10,7 +10,7 @@ struct HeadlineRow: Sendable {
 
     static func all() async throws -> [HeadlineRow] {
         var (section, rows) = ("", [HeadlineRow]())
-        for line in try await Shell.check("cat \(Lab.root)/docs/status-messages.md").split(separator: "\n") {
+        for line in try await Shell.check("cat \(Lab.root)/docs/dev/status-messages.md").split(separator: "\n") {
             if line.hasPrefix("## ") { section = String(line.dropFirst(3)) }
             let cells = line.split(separator: "|").map(\.trimmed)
             guard cells.count == 4, cells[1] != "Level", !cells[1].hasPrefix("-") else { continue }

@@ -1,4 +1,4 @@
-// A few situations of docs/status-messages.md on real servers. `make headlines` runs all of them.
+// A few situations of docs/dev/status-messages.md on real servers. `make headlines` runs all of them.
 
 import Testing
 
@@ -32,7 +32,7 @@ extension IntegrationTests {
             let made = (RealSituation.all + RealSituation.special).map(\.testDescription)
             let missing = RealSituation.notMade.map { "\($0.section): \($0.row)" }
             #expect(Set(rows).subtracting(made + missing) == [], "not known to the suite")
-            #expect(Set(made + missing).subtracting(rows) == [], "not in docs/status-messages.md")
+            #expect(Set(made + missing).subtracting(rows) == [], "not in docs/dev/status-messages.md")
             #expect(Set(made).isDisjoint(with: missing))
         }
 

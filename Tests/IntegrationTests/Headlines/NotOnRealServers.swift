@@ -1,4 +1,4 @@
-// Rows of docs/status-messages.md into which no test brings real servers, and why not.
+// Rows of docs/dev/status-messages.md into which no test brings real servers, and why not.
 
 extension RealSituation {
     struct Missing: Sendable {

@@ -1,4 +1,4 @@
-// A row of docs/status-messages.md on real servers: its setup, and the output of `top`, `ready`, `why` and the page.
+// A row of docs/dev/status-messages.md on real servers: its setup, and the output of `top`, `ready`, `why` and the page.
 
 import PatroniSupport
 import TestSupport
@@ -47,7 +47,7 @@ extension Stage {
     func play(_ situation: RealSituation) async throws {
         let rows = try await HeadlineRow.all()
         let found = rows.first { $0.section == situation.section && $0.situation == situation.row }
-        let row = try #require(found, "docs/status-messages.md has no such row").changed(by: situation.words)
+        let row = try #require(found, "docs/dev/status-messages.md has no such row").changed(by: situation.words)
         try await situation.make(self)
         let observer = cluster.members[situation.observer - 1]
         try await withThrowingTaskGroup(of: Void.self) { group in

@@ -1,4 +1,4 @@
-// The headline in sixty situations. `make docs` writes them to docs/status-messages.md for review.
+// The headline in sixty situations. `make docs` writes them to docs/dev/status-messages.md for review.
 
 import Glibc
 import PatroniClusterModel
@@ -8,13 +8,13 @@ import PatroniSupport
 import Testing
 
 @Suite("Headline") struct HeadlineTests {
-    @Test func `docs/status-messages.md says what the program says`() throws {
-        let path = "\(#filePath)".components(before: "/Tests/") + "/docs/status-messages.md"
+    @Test func `docs/dev/status-messages.md says what the program says`() throws {
+        let path = "\(#filePath)".components(before: "/Tests/") + "/docs/dev/status-messages.md"
         if getenv("UPDATE_DOCS") != nil { try Self.write(Self.page, to: path) }
         let stored = Self.read(path)
         let (shown, meant) = (stored.split(separator: "\n"), Self.page.split(separator: "\n"))
         for (line, wanted) in zip(shown, meant) where line != wanted {
-            Issue.record("docs/status-messages.md: \(line)\nthe program says: \(wanted)")
+            Issue.record("docs/dev/status-messages.md: \(line)\nthe program says: \(wanted)")
         }
         #expect(shown.count == meant.count, "make docs writes the page anew")
     }

@@ -1,4 +1,4 @@
-// The situations that docs/status-messages.md lists with their status messages.
+// The situations that docs/dev/status-messages.md lists with their status messages.
 
 import PatroniClusterModel
 import PatroniDiagnostics
