@@ -4,11 +4,9 @@
 
 SWIFT ?= swift
 # Only editors need the index store. Every build must use the same flags, because a change recompiles everything.
-BUILD = $(SWIFT) build -c $(BUILD_CONFIGURATION) --disable-index-store $(BUILD_FLAGS)
-# The scripts of `make test` and `make test-soak` take the programs from .build/$(BUILD_CONFIGURATION). CI sets it to release.
-export BUILD_CONFIGURATION ?= debug
+BUILD = $(SWIFT) build --disable-index-store $(BUILD_FLAGS)
 # Because of Tests/XCTMain.swift, SwiftPM would run no test and succeed without these flags.
-TEST = $(SWIFT) test -c $(BUILD_CONFIGURATION) --skip-build --disable-xctest --enable-swift-testing
+TEST = $(SWIFT) test --skip-build --disable-xctest --enable-swift-testing
 RUN_TESTS = scripts/check-leftovers scripts/side-by-side
 SOURCES = Package.swift Sources Tests
 # The integration tests are split into processes with similar durations.

@@ -44,11 +44,8 @@ func executable(_ name: String, _ modules: Target.Dependency...) -> Target {
     .executableTarget(name: name, dependencies: modules, swiftSettings: settings)
 }
 
-/// The tests themselves are never optimized, because compiling them would take longer than running them.
-func tests(_ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
-    .testTarget(
-        name: name, dependencies: dependencies + ["TestSupport"], exclude: exclude,
-        swiftSettings: settings + [.unsafeFlags(["-Onone"], .when(configuration: .release))])
+func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
+    .testTarget(name: name, dependencies: dependencies + ["TestSupport"], swiftSettings: settings)
 }
 
 let package = Package(
@@ -128,10 +125,13 @@ let package = Package(
             name: "KubernetesTestServer", dependencies: ["PatroniHTTP", "PatroniPlatform", "PatroniSupport"] + http,
             path: "Tests/KubernetesTestServer", swiftSettings: settings),
         .target(name: "TestSupport", path: "Tests/TestSupport", swiftSettings: settings),
-        tests(
-            "KubernetesTestServerTests",
-            ["KubernetesTestServer", "PatroniHTTP", "PatroniConfiguration", "PatroniPlatform", "PatroniSupport"],
-            exclude: ["Recordings"]),
+        .testTarget(
+            name: "KubernetesTestServerTests",
+            dependencies: [
+                "KubernetesTestServer", "TestSupport", "PatroniHTTP", "PatroniConfiguration", "PatroniPlatform",
+                "PatroniSupport",
+            ],
+            exclude: ["Recordings"], swiftSettings: settings),
         tests("PatroniCoreTests", ["PatroniSupport", "PatroniClusterModel", "PatroniHA", "PatroniDiagnostics"]),
         tests("PatroniPlatformTests", ["PatroniPlatform"]),
         tests("PatroniConfigurationTests", ["PatroniConfiguration"]),

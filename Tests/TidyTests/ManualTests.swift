@@ -24,9 +24,7 @@ import Testing
     }
 
     @Test func `the reference of patronictl is what the program says`() throws {
-        let testProgram = URL(filePath: try FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe"))
-        let program = testProgram.deletingLastPathComponent().appending(path: "patronictl").path
-        let output = Self.scratch("patronictl")
+        let (program, output) = ("\(SourceTree.root)/.build/debug/patronictl", Self.scratch("patronictl"))
         defer { try? FileManager.default.removeItem(atPath: output) }
         let status = system("'\(SourceTree.root)/scripts/manual' --markdown '\(program)' > '\(output)'")
         try #require(status == 0, "is \(program) built? make build")

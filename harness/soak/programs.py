@@ -24,7 +24,7 @@ class Programs:
         parser.add_argument(
             '--build',
             type=Path,
-            default=os.environ.get('BUILD', ROOT / '.build' / os.environ.get('BUILD_CONFIGURATION', 'debug')),
+            default=os.environ.get('BUILD', ROOT / '.build/debug'),
             metavar='DIR',
             help='the programs under test, which can be those of Patroni (default: $BUILD or .build/debug)',
         )

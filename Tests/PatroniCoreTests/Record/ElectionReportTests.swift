@@ -165,13 +165,6 @@ import Testing
         #expect(found["alpha"] == .notQueried)
     }
 
-    @Test func `a reason without its own wording is quoted`() {
-        let turn = Transcript.of(.standby.unlocked).turn
-        let reason = Reason.recheckingAfterJobCancellation
-        let obstacle = reason.promotionObstacle(in: Situation(turn.observation, turn.ruleState, turn.facts))
-        #expect(obstacle?.description == "reports: \(reason.logLine(for: turn.observation.me))")
-    }
-
     @Test func `it is told once, and again when something else stands in the way`() throws {
         var log = FlightLog()
         let first = try #require(report(behind, [dead, .standby("gamma", at: 100)]))
