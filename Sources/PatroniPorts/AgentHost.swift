@@ -24,6 +24,8 @@ package protocol AgentHost: Sendable {
     /// Saves the lease so that it survives an agent restart, or removes the saved lease if `lease` is nil. Returns
     /// false if that fails.
     func save(_ lease: PersistedLease?, in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> Bool
+    /// Waits for the disk without a timeout, because a file that is taken as missing is not removed when its lease ends
+    /// early.
     func loadLease(of member: MemberName, in directory: FilePath) async -> PersistedLease?
     /// Saves the text of the last seen DCS state next to the data. Returns an error message if that fails.
     func saveLastSeenDCSState(_ text: String, in directory: FilePath, by deadline: Moment, time: any TimeSource) async

@@ -85,4 +85,20 @@ import Testing
         }
         #expect(try await loaded == seal)
     }
+
+    @Test func `the lease file is read even if the disk is slow`() async throws {
+        let directory = FilePath(String(cString: try #require(mkdtemp(strdup("/tmp/state-XXXXXX")))))
+        defer { try? FileTree.remove(directory) }
+        let lease = PersistedLease(member: "alpha", until: SystemClock().now + .seconds(30), failsafePeers: nil)
+        let text = lease.serialized(bootID: try #require(SystemHost.bootID))
+        let file = directory.appending("patroni.lease")
+        try #require(mkfifo(file.string, 0o600) == 0)
+        async let loaded = SystemHost().loadLease(of: "alpha", in: directory)
+        try await Task.sleep(for: .seconds(2))
+        try await offPool {
+            let pipe = try FileDescriptor.open(file, .writeOnly)
+            _ = try pipe.closeAfter { try pipe.writeAll(text.utf8) }
+        }
+        #expect(await loaded == lease)
+    }
 }

@@ -40,12 +40,11 @@ extension SystemHost {
     }
 
     func loadLease(of member: MemberName, in directory: FilePath) async -> PersistedLease? {
-        let found = await offPool(by: time.now + .seconds(1), time: time) { () -> PersistedLease? in
+        await offPool { () -> PersistedLease? in
             guard let boot = Self.bootID, let text = try? FileReading.text(Self.leaseFile(directory)) else {
                 return nil
             }
             return PersistedLease(text, of: member, boot: boot)
         }
-        return found ?? nil
     }
 }
