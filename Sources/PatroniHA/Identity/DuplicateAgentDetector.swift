@@ -76,6 +76,8 @@ package struct DuplicateAgentDetector: Sendable, Hashable {
             if let contender = key.conflictingInstance { otherAgent = OtherAgent(instance: contender, seenAt: now) }
             return
         }
+        // Every agent publishes an address or its identity, so any other value is invalid data and not an agent's write.
+        guard key.instance != nil || key.connectionURL != nil || key.apiURL != nil else { return }
         guard hasWrittenSinceOverwrite, key.conflictingInstance == nil else { return }
         hasWrittenSinceOverwrite = false
         guard recordOverwriteAndCheckIfRunning(by: key.instance, at: now, ttl: ttl) else { return }

@@ -97,6 +97,18 @@ import Testing
         #expect(original.detector.conflict == nil && original.detector.otherAgent?.instance?.id == "2")
     }
 
+    @Test(arguments: ["", "{", "[]", "null", #"{"conn_url":7}"#])
+    func `invalid data in the member key is not taken for another agent`(stored: String) {
+        var cluster = Cluster.healthy
+        cluster.leader = Leader(name: "beta")
+        var replica = Process("1", origin: "host")
+        for _ in 1...5 {
+            replica.cycle(&cluster)
+            cluster.change("alpha") { $0 = Member(name: "alpha", stored: stored) }
+        }
+        #expect(replica.detector.conflict == nil && replica.detector.otherAgent == nil)
+    }
+
     @Test func `a clone does not use a lock that the original has just acquired`() {
         var cluster = Cluster.healthy
         cluster.leader = nil
