@@ -199,7 +199,7 @@ extension Reason {
         case .startFailed: .notRunning
         case .jobInProgress(let job), .renewedLock(let job): .busyWithJob(job.name)
         case .acquiredLockAsPrimary, .promotedAfterAcquiringLock, .leading, .healthiestInLeaderRace: nil
-        default: .other(logLine(for: situation.me))
+        default: .other("reports: \(logLine(for: situation.me))")
         }
     }
 }

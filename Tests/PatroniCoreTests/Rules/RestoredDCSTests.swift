@@ -162,7 +162,7 @@ extension Observation {
             },
             fires: "unverified-lock/not-eligible", doing: [.releaseLeaderLock],
             then: .settles(
-                .releasedUnverifiedLock(.other(Reason.dataPredatesMajorUpgrade.logLine(for: "beta"))))),
+                .releasedUnverifiedLock(.other("reports: " + Reason.dataPredatesMajorUpgrade.logLine(for: "beta"))))),
         Row("if no member is ahead, it is promoted", holder, fires: "unverified-lock/ask", then: .begins(.promote)),
     ]
 
