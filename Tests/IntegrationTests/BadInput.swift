@@ -72,7 +72,7 @@ extension IntegrationTests {
                 try await eventually("the log names the DCS") {
                     await member.agent?.log.contains("\(cluster.etcd?.port ?? 0)") == true
                 }
-                try await steadily("the agent waits for the DCS", for: .seconds(4)) { member.isAgentRunning }
+                try await steadily("the agent waits for the DCS", for: .seconds(8)) { member.isAgentRunning }
                 #expect(try await !Shell.run("test -e \(member.dataDirectory)").succeeded)
                 cluster.etcd?.daemon.send(SIGCONT)
                 try await cluster.waitForLeader(within: .seconds(60))

@@ -53,6 +53,7 @@ import Testing
             LiveCluster.healthy.with { $0.reports["beta"]?.slotProblems = problems }, FailureBudget())
         #expect(readiness.verdict == .notReady)
         #expect(readiness.unusableSlots.map(\.cause) == [.unusableSlot])
+        #expect(readiness.lines.contains("  replication slot \"feed\" on beta needs WAL"))
         #expect(readiness.json["slots"]?.array?.count == 1)
     }
 
