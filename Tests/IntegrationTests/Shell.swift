@@ -1,4 +1,4 @@
-// Commands as an operator would type them: the tests use psql, curl, etcdctl and patronictl, not this project's clients.
+// Runs commands as an operator would type them: psql, curl, etcdctl and patronictl.
 
 import Subprocess
 import SystemPackage

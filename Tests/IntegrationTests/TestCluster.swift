@@ -230,7 +230,7 @@ final class TestCluster: Sendable {
     /// What `/cluster` of any answering member says.
     func view() async throws -> [MemberView] {
         for member in members where member.isAgentRunning {
-            let answer = try await member.rest("GET", "/cluster")
+            let answer = try await member.poll("/cluster")
             if answer.status == 200 { return (answer.json["members"]?.array ?? []).compactMap(MemberView.init) }
         }
         throw Missing(what: "member that answers /cluster")

@@ -1,6 +1,8 @@
 // One member: its files, its ports, its agent, and how to talk to its REST API and its PostgreSQL.
 
 import Glibc
+import PatroniHTTP
+import PatroniPlatform
 import PatroniSupport
 import Synchronization
 import TestSupport
@@ -121,9 +123,19 @@ final class TestMember: Sendable {
             status: parts.last.flatMap { Int($0) } ?? 0, body: parts.dropLast().joined(separator: "\n"))
     }
 
-    func status(of path: String) async throws -> Int { try await rest("GET", path).status }
+    private static let transport = Result { try HTTPTransport() }
+
+    /// A GET request for polling, which takes a fraction of curl's CPU time. Without a response, the status is 0.
+    func poll(_ path: String) async throws -> Answer {
+        let request = HTTPRequest(.get, "http://127.0.0.1:\(restPort)\(path)", headers: [("Connection", "close")])
+        let transport = try Self.transport.get()
+        let response = try? await transport.send(request, by: SystemClock().now + .seconds(40))
+        return Answer(status: response?.status ?? 0, body: response?.text ?? "")
+    }
+
+    func status(of path: String) async throws -> Int { try await poll(path).status }
     /// The member's own report.
-    func report() async throws -> JSONObject { try await rest("GET", "/patroni").json }
+    func report() async throws -> JSONObject { try await poll("/patroni").json }
     func timeline() async throws -> Int { Int(try await report()["timeline"]?.int ?? 0) }
 
     func preflight() async throws -> CommandResult {

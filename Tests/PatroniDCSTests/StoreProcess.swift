@@ -18,7 +18,7 @@ struct StoreProcess {
             exec >/dev/null 2>&1 </dev/null
             \(command) >\(directory)/log 2>&1 &
             echo $! >\(directory)/pid.new; mv \(directory)/pid.new \(directory)/pid
-            while kill -0 \(getpid()) 2>/dev/null && kill -0 $! 2>/dev/null; do sleep 0.5; done
+            while kill -0 \(getpid()) 2>/dev/null && kill -0 $! 2>/dev/null; do sleep 2; done
             if kill -0 \(getpid()) 2>/dev/null && ! [ -e \(root)/done ]; then exit; fi
             kill -9 $!; wait $!; rm -rf \(root)
             """

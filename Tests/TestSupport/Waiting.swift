@@ -27,11 +27,12 @@ package struct UnmetCondition: Error, CustomStringConvertible {
 }
 
 /// Repeats `check` until it returns a value, and throws after `limit`. If `check` throws, it is repeated too, and the
-/// timeout reports the last error.
+/// timeout reports the last error. By default, the pause between two checks grows with the wait, from 150 ms to 1 s,
+/// because many checks start a process. To observe a short-lived state, pass a fixed `pause`.
 @discardableResult
 package func eventually<Value>(
     _ what: @autoclosure () -> String, within limit: Duration = .seconds(30),
-    every pause: Duration = .milliseconds(150),
+    every pause: Duration? = nil,
     file: String = #fileID, line: Int = #line, _ check: () async throws -> Value?
 ) async throws -> Value {
     let clock = Polling.clock
@@ -43,18 +44,19 @@ package func eventually<Value>(
         } catch {
             detail = "\n  last error: \(error)"
         }
-        if clock.elapsed - start > limit * clock.timeoutFactor {
+        let waited = clock.elapsed - start
+        if waited > limit * clock.timeoutFactor {
             throw UnmetCondition(
                 description: "\(file):\(line): timed out after \(limit) waiting for: \(what())\(detail)")
         }
-        try await clock.pause(for: pause)
+        try await clock.pause(for: pause ?? min(max(waited / 8, .milliseconds(150)), .seconds(1)))
     }
 }
 
 /// Waits until `condition` is true. Without this overload, `false` would count as a value and end the wait.
 package func eventually(
     _ what: @autoclosure () -> String, within limit: Duration = .seconds(30),
-    every pause: Duration = .milliseconds(150),
+    every pause: Duration? = nil,
     file: String = #fileID, line: Int = #line, _ condition: () async throws -> Bool
 ) async throws {
     try await eventually(what(), within: limit, every: pause, file: file, line: line) { () -> Void? in

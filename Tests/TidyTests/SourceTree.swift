@@ -1,15 +1,22 @@
 // Finds the project's files, so that the rules can be checked on the text itself.
 
 import FoundationEssentials
+import Glibc
 
 /// One text file of the project.
 struct SourceFile: Sendable, CustomStringConvertible {
     /// Relative to the project's folder: `Sources/PatroniClusterModel/Cluster/LSN.swift`.
     let path: String
     let text: String
+    let lines: [Substring]
+
+    init(path: String, text: String) {
+        self.path = path
+        self.text = text
+        lines = text.split(separator: "\n", omittingEmptySubsequences: false)
+    }
 
     var description: String { path }
-    var lines: [Substring] { text.split(separator: "\n", omittingEmptySubsequences: false) }
     /// The target it belongs to: the folder below `Sources` or `Tests`.
     var module: String { path.split(separator: "/").dropFirst().first.map(String.init) ?? "" }
     /// Line number and text of every line whose code (comments and strings blanked out) satisfies the test.
@@ -63,6 +70,9 @@ enum SourceTree {
 }
 
 extension StringProtocol {
+    /// Shadows the standard library's search, which compares characters and takes minutes for the whole project.
+    func contains(_ word: String) -> Bool { withCString { strstr($0, word) != nil } }
+
     /// Without white space at both ends.
     var trimmed: String {
         guard let first = firstIndex(where: { !$0.isWhitespace }),
