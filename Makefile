@@ -17,7 +17,7 @@ WAITING_ROW = StoreContractLeaderTests|IsolatedRecoveryTests|ProblemsOfARealClus
 CLUSTERS = '--filter $(ROW)' '--filter $(SHORT_ROW)' '--filter IntegrationTests --skip $(ROW) --skip $(SHORT_ROW) --skip $(WAITING_ROW)'
 STATIC = -c release --static-swift-stdlib --scratch-path .build-release -Xlinker -s
 
-.PHONY: help charts image build build-tests release release-check package dist dist-arm64 test-dist test-package test-machines test test-lab test-soak test-restores soak unit tidy only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
+.PHONY: help charts image build build-tests release release-check package dist dist-arm64 test-dist test-package test-machines test test-lab test-soak test-restores soak unit tidy only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate simulate-regressions simulate-modes unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-22s%s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -114,9 +114,13 @@ simulator: ## optimized build of the simulator
 	$(SWIFT) build -c release --static-swift-stdlib --product patroni-simulator --scratch-path .build-sim \
 	    -Xswiftc -enforce-exclusivity=unchecked
 
-simulate: simulator ## simulate clusters in virtual time for a few minutes (BUDGET=150s), as CI does
+simulate: simulate-regressions simulate-modes ## simulate clusters in virtual time for a few minutes (BUDGET=150s), as CI does
+
+simulate-regressions: simulator
 	$(SIMULATOR) run --once-failed --jobs 2
-	$(SIMULATOR) mutations --known docs/dev/simulator.md --for 3m --jobs 2
+	$(SIMULATOR) mutations --known docs/dev/simulator.md --for 30m --jobs 2
+
+simulate-modes: simulator
 	$(SIMULATOR) run --for $(BUDGET) --histories 4000 --jobs 2
 	$(SIMULATOR) run --for 30s --histories 500 --mode successors --jobs 2
 	$(SIMULATOR) run --for 30s --histories 400 --mode incidents --jobs 2

@@ -3,7 +3,7 @@ import PackageDescription
 
 // One target a module, dependencies point down only (ARCHITECTURE.md draws it, TidyTests checks it).
 
-let settings: [SwiftSetting] = [
+let languageSettings: [SwiftSetting] = [
     .swiftLanguageMode(.v6),
     .enableUpcomingFeature("ExistentialAny"),
     .enableUpcomingFeature("MemberImportVisibility"),
@@ -11,6 +11,11 @@ let settings: [SwiftSetting] = [
     .enableUpcomingFeature("InferIsolatedConformances"),
     .treatAllWarnings(as: .error),
 ]
+
+// A package cannot set the flags of its dependencies, and the tests spend much of their time in swift-system and NIO.
+// So CI passes -O to every module. The modules that cost more to optimize than they save override it here.
+let isCIBuild = Context.environment["PATRONI_CI_BUILD"] != nil
+let settings = languageSettings + (isCIBuild ? [.unsafeFlags(["-Xfrontend", "-Onone"])] : [])
 
 // `make release` says which commit it builds; a build that isn't told does without.
 let build = Context.environment["PATRONI_BUILD"].map { [CSetting.define("PATRONI_BUILD", to: "\"\($0)\"")] }
@@ -37,7 +42,12 @@ func module(_ name: String, _ dependencies: [Target.Dependency] = [], _ resource
 /// A small module that is optimized in debug builds too, because the tests spend much of their time in its loops over bytes.
 func optimizedModule(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target {
     let flags = SwiftSetting.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))
-    return .target(name: name, dependencies: dependencies, swiftSettings: settings + [flags])
+    return .target(name: name, dependencies: dependencies, swiftSettings: languageSettings + [flags])
+}
+
+/// A large module that the simulator needs. CI optimizes it, and so needs no separate build of the simulator.
+func simulatedModule(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
+    isCIBuild ? optimizedModule(name, dependencies) : module(name, dependencies)
 }
 
 func executable(_ name: String, _ modules: Target.Dependency...) -> Target {
@@ -94,23 +104,24 @@ let package = Package(
             [.embedInCode("Dashboard/dashboard.html")]),
         module("PatroniMembers", ["PatroniHTTP", "PatroniPorts", "PatroniConfiguration", logging]),
         module("PatroniDCS", ["PatroniHTTP", "PatroniDCSCore", "PatroniConfiguration", "CSQLite", logging]),
-        module("PatroniSimulation", ["PatroniLoop", "PatroniDCSCore", "CSimulation", argumentParser, logging]),
-        module("PatroniLoop", ["PatroniPorts", "PatroniConfiguration", logging]),
-        module("PatroniDCSCore", ["PatroniPorts", logging]),
+        simulatedModule(
+            "PatroniSimulation", ["PatroniLoop", "PatroniDCSCore", "CSimulation", argumentParser, logging]),
+        simulatedModule("PatroniLoop", ["PatroniPorts", "PatroniConfiguration", logging]),
+        simulatedModule("PatroniDCSCore", ["PatroniPorts", logging]),
         module("PatroniMajorUpgrade", ["PatroniPostgres", "PatroniWALRecovery", logging, systemPackage]),
         module("PatroniWALRecovery", ["PatroniPostgres", "PatroniWAL", logging]),
         module(
             "PatroniPostgres",
             ["PatroniPorts", "PatroniPlatform", "PatroniConfiguration", "PatroniWAL", "CLibpq", logging]),
         module("PatroniHTTP", ["PatroniPlatform", "PatroniConfiguration", logging] + http),
-        module("PatroniConfiguration", ["PatroniPlatform", "PatroniHA", "CYAML"]),
+        simulatedModule("PatroniConfiguration", ["PatroniPlatform", "PatroniHA", "CYAML"]),
         optimizedModule("PatroniPlatform", ["PatroniClusterModel", "CPlatform", "CFencer", logging, systemPackage]),
-        module("PatroniPorts", ["PatroniConfiguration", "PatroniDiagnostics"]),
+        simulatedModule("PatroniPorts", ["PatroniConfiguration", "PatroniDiagnostics"]),
         optimizedModule("PatroniWAL", ["PatroniClusterModel"]),
         // It is rebuilt after every change to a rule, which must be quick for `make unit`.
         isUnitBuild
             ? module("PatroniDiagnostics", ["PatroniHA"]) : optimizedModule("PatroniDiagnostics", ["PatroniHA"]),
-        module("PatroniHA", ["PatroniClusterModel"]),
+        simulatedModule("PatroniHA", ["PatroniClusterModel"]),
         optimizedModule("PatroniClusterModel", ["PatroniSupport"]),
         optimizedModule("PatroniSupport"),
 
@@ -149,7 +160,7 @@ let package = Package(
             "IntegrationTests",
             [
                 "patroni", "patronictl", "KubernetesTestServer", "PatroniConfiguration", "PatroniDiagnostics",
-                "PatroniPlatform",
+                "PatroniHTTP", "PatroniPlatform",
                 subprocess, systemPackage,
             ]),
         tests("SimulationTests", ["PatroniSimulation", "PatroniPostgres", "PatroniPlatform", "PatroniDiagnostics"]),

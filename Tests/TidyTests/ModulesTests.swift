@@ -92,7 +92,7 @@ import Testing
 
     @Test func `the targets of Package swift depend on lower layers only`() throws {
         let package = try #require(SourceTree.file("Package.swift")).text
-        let target = #/(?:module|optimizedModule|executable)\(\s*"(\w+)"(?:,\s*(\[[^\]]*\]|"\w+"))?/#
+        let target = #/(?:module|optimizedModule|simulatedModule|executable)\(\s*"(\w+)"(?:,\s*(\[[^\]]*\]|"\w+"))?/#
         var seen: Set<String> = []
         for match in package.matches(of: target) {
             let name = String(match.1)
