@@ -99,6 +99,7 @@ package actor Agent {
 
     package var localConfiguration: AgentConfiguration { loop.state.config.local }
     package var configuration: LayeredConfiguration { loop.state.config.layered }
+    var isConfigurationFileRejected: Bool { loop.state.config.isFileRejected }
     var cluster: Cluster? { loop.state.cluster.current }
     var flightLog: FlightLog { loop.state.flightRecord.flightLog }
 

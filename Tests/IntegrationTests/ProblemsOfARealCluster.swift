@@ -1,5 +1,6 @@
 // Causes problems in a real cluster, and checks that every interface reports them.
 
+import Glibc
 import PatroniDiagnostics
 import PatroniSupport
 import TestSupport
@@ -95,6 +96,12 @@ extension IntegrationTests {
                     try await Shell.check(": > \(leader.dataDirectory)/postgresql.auto.conf")
                     try await expect([.pendingRestart], on: leader)
                 }
+
+                try await Shell.check("chmod 0 \(replica.configurationFile)")
+                replica.agent?.send(SIGHUP)
+                try await expect([.pendingRestart, .invalidConfigurationFile], on: leader)
+                try await Shell.check("chmod 644 \(replica.configurationFile)")
+                replica.agent?.send(SIGHUP)
 
                 try await leader.sql("ALTER SYSTEM SET fsync = off")
                 try await leader.sql("SELECT pg_reload_conf()")

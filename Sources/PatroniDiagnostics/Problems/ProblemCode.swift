@@ -131,7 +131,7 @@ extension ProblemCode {
         case .backup: Entry(.warning, "The built-in backups report a problem.", "backups.md")
         case .slotUnusable: Entry(.warning, "A slot is missing or unusable.", "operations.md#replication-slots")
         case .invalidParameter: Entry(.warning, "A configured value is ignored or adjusted.", "changing-settings.md")
-        case .invalidConfigurationFile: Entry(.warning, "A PostgreSQL file has an error.", "changing-settings.md")
+        case .invalidConfigurationFile: Entry(.warning, "A configuration file is invalid.", "changing-settings.md")
         case .processSuspended: Entry(.warning, "A server process is stopped by a signal.", "problems.md#checks")
         case .sessionsBlocked: Entry(.warning, "A long transaction blocks sessions.", "problems.md#checks")
         case .serverError: Entry(.warning, "The log has an error about files or resources.", "problems.md#checks")

@@ -11,6 +11,8 @@ import PatroniSupport
 /// passes the result on to the rest of the agent.
 final class ActiveConfiguration {
     private(set) var layered: LayeredConfiguration
+    /// Whether the last reload has rejected the configuration file.
+    private(set) var isFileRejected = false
 
     private let host: any AgentHost
     private let time: any TimeSource
@@ -48,7 +50,9 @@ final class ActiveConfiguration {
             } else {
                 log.info("No local configuration items changed.")
             }
+            isFileRejected = false
         } catch {
+            isFileRejected = true
             log.error("could not reload the configuration file, keeping the current configuration: \(error)")
         }
         if !wasOpen, let warning = layered.unprotectedAPIWarning { log.warning("\(warning)") }

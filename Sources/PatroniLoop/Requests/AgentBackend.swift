@@ -34,7 +34,18 @@ package struct AgentBackend: APIBackend {
     }
 
     package func checkHealth() async -> MemberHealth {
-        await ports.server.monitor.checkHealth(members: ports.status.current.cluster?.members.map(\.name) ?? [])
+        let members = ports.status.current.cluster?.members.map(\.name) ?? []
+        var health = await ports.server.monitor.checkHealth(members: members)
+        if await agent.isConfigurationFileRejected {
+            // The error can quote the file, so it appears only in the log.
+            let name = await agent.configuration.effective.agent.name
+            health.problems.append(
+                ClusterProblem(
+                    .invalidConfigurationFile, on: name,
+                    message: "The agent on \(name) could not reload its configuration file, and might fail to restart.",
+                    advice: "Correct the error in the agent's log, and reload the agent."))
+        }
+        return health
     }
 
     package func flightLog() async -> FlightLog { await agent.flightLog }
