@@ -103,6 +103,19 @@ extension IntegrationTests {
             }
         }
 
+        @Test func `a second agent with the same file exits without replacing the fencer of the first`() async throws {
+            try await SharedCluster.etcd.run { cluster in
+                let leader = try await cluster.waitForLeader()
+                let findFencer = "pgrep -f '^patroni: fencer for \(leader.dataDirectory)/'"
+                let fencer = try await Shell.check(findFencer)
+                let command = cluster.lab.asUser + [leader.implementation.agent, leader.configurationFile]
+                let result = try await Shell.run(command.joined(separator: " "), seconds: 20)
+                #expect(result.status == 1, "\(result)")
+                #expect((result.output + result.errors).contains("there is already a node named"), "\(result)")
+                #expect(try await Shell.check(findFencer) == fencer)
+            }
+        }
+
         @Test func `a REST port that is taken is named`() async throws {
             let lab = try await Lab.shared.value
             let cluster = try await TestCluster.prepare(Self.store, members: [lab.ours])

@@ -6,6 +6,7 @@ import PatroniBackup
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniDCS
+import PatroniHA
 import PatroniHTTP
 import PatroniLoop
 import PatroniMembers
@@ -58,6 +59,10 @@ struct PatroniProgram: Sendable {
         }
         if let obstacle = version.flatMap(OldestSupportedVersion.unsupportedReason) { throw StartFailure(obstacle) }
         let signals = try signalStream()
+        // This check must precede the guards, which replace the fencer of the data directory.
+        if await LocalAgentProbe.isRunning(localConfiguration, timeout: .seconds(1)) {
+            throw StartFailure(Reason.memberNameIsTaken.logLine(for: localConfiguration.name))
+        }
         let guards = await LeaseGuards(localConfiguration, configuration.cluster, time: time)
         if let obstacle = await guards.startupError { throw StartFailure(obstacle) }
         var ports = try await makePorts(guards)

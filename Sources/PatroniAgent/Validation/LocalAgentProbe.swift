@@ -19,6 +19,13 @@ enum LocalAgentProbe {
         return member?["name"]?.string == name && member?["scope"]?.string == scope
     }
 
+    /// Returns whether the agent of the configured member responds at `restapi.listen`.
+    static func isRunning(_ member: AgentConfiguration, timeout: Duration) async -> Bool {
+        let identity = await fetchMemberIdentity(
+            at: member.restAPI.listen, isTLS: member.restAPI.tls != nil, client: member.apiClient.tls, timeout: timeout)
+        return identity?["name"]?.string == member.name.text && identity?["scope"]?.string == member.scope
+    }
+
     /// Returns the `patroni` section of the status page at `restapi.listen`, which has the cluster and member name.
     /// Returns nil if no agent responds there.
     static func fetchMemberIdentity(
