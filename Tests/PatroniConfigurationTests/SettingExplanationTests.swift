@@ -96,6 +96,7 @@ import Testing
             ])
         #expect(found?.changeRequirement.contains("restart of PostgreSQL") == true)
         #expect(found?.notes.count == 2)
+        #expect(found.flatMap { SettingExplanation(json: .object($0.json)) }?.isPendingRestart == true)
     }
 
     @Test func `a refused value of the cluster is said to be refused`() {

@@ -53,6 +53,8 @@ package struct SettingExplanation: Sendable, Hashable {
     /// A sentence that states how to apply a change to the setting, for example by a reload or a restart.
     package var changeRequirement: String
     package var notes: [String] = []
+    /// Whether the value of the effective layer will replace ``value`` only when PostgreSQL is restarted.
+    package var isPendingRestart = false
 
     /// Returns the name of the PostgreSQL parameter, or nil if `name` is a Patroni setting.
     package static func postgresParameterName(from name: String) -> String? {
@@ -93,7 +95,7 @@ package struct SettingExplanation: Sendable, Hashable {
     }
 
     package var json: JSONObject {
-        [
+        var json: JSONObject = [
             "name": .string(name), "value": JSON(value), "change": .string(changeRequirement),
             "layers": .array(
                 layers.map {
@@ -102,6 +104,8 @@ package struct SettingExplanation: Sendable, Hashable {
             ),
             "notes": .array(notes.map(JSON.string)),
         ]
+        if isPendingRestart { json["pending_restart"] = true }
+        return json
     }
 
     package init?(json: JSON) {
@@ -110,6 +114,7 @@ package struct SettingExplanation: Sendable, Hashable {
         value = json["value"]?.string
         changeRequirement = json["change"]?.string ?? ""
         notes = (json["notes"]?.array ?? []).compactMap(\.string)
+        isPendingRestart = json["pending_restart"] == true
         self.layers = layers.compactMap { layer in
             guard let origin = layer["from"]?.string, let value = layer["value"]?.string,
                 let weight = layer["weight"]?.string.flatMap(Layer.Precedence.init)
@@ -275,6 +280,7 @@ extension SettingExplanation {
         value =
             running.map { Redaction.redactText($0.value) } ?? self.layers.first { $0.precedence == .effective }?.value
         changeRequirement = Self.changeDescription(forContext: running?.context)
+        isPendingRestart = running?.isPendingRestart ?? false
         notes =
             [outcome.reason].compactMap(\.self)
             + Self.parameterNotes(isControlled: isControlled && !isDerivedByAgent, running: running)

@@ -88,7 +88,7 @@ extension SettingExplanation {
         let lines = layers.map { layer in
             let words =
                 switch layer.precedence {
-                case .effective: "in effect"
+                case .effective: isPendingRestart ? "pending restart" : "in effect"
                 case .overridden: "overridden"
                 case .ignored: "ignored"
                 }
