@@ -58,7 +58,7 @@ import Testing
     @Test func `applying the same configuration again writes nothing`() async throws {
         let member = try TestMember("one")
         try await withMembers(member) {
-            try await member.bootstrap()
+            try await member.bootstrap(BootstrapSettings())
             let wanted = DesiredConfiguration(parameters: member.parameters)
             #expect(try await member.configuration.apply(wanted).changedFiles.isEmpty)
             #expect(!(try await member.configuration.apply(wanted).needsReload))
@@ -95,7 +95,7 @@ import Testing
         let source = try TestMember("source")
         let member = try TestMember("restored")
         try await withMembers(source, member) {
-            try await source.bootstrap()
+            try await source.bootstrap(BootstrapSettings())
             try await source.value("CREATE TABLE kept AS SELECT 1 AS id")
             try await source.stop()
             let script = member.directory + "/restore"
@@ -145,7 +145,7 @@ import Testing
     @Test func `every value that a real server has passes the rules`() async throws {
         let member = try TestMember("one")
         try await withMembers(member) {
-            try await member.bootstrap()
+            try await member.bootstrap(BootstrapSettings())
             let connection = try await SQLConnection.open(member.superuser, by: soon())
             let version = await connection.serverVersion
             let rows = try await connection.query(

@@ -170,7 +170,7 @@ private struct BrieflySleepingTime: TimeSource {
         let one = try TestMember("one") { $0.configDirectory = $0.dataDirectory.appendingSuffix("-etc") }
         let two = try TestMember("two") { $0.configDirectory = $0.dataDirectory.appendingSuffix("-etc") }
         try await withMembers(one, two) {
-            try await one.bootstrap()
+            try await one.bootstrap(BootstrapSettings())
             #expect(try await one.value("SHOW config_file") == one.server.files.mainConfigurationFile.string)
             try await two.clone(from: one)
             try await two.startFollowing(one)

@@ -287,7 +287,7 @@ import Testing
         let (ours, foreign) = (try TestMember("ours"), try TestMember("foreign"))
         try await withMembers(ours, foreign) {
             try await ours.bootstrap()
-            try await foreign.bootstrap()
+            try await foreign.bootstrap(BootstrapSettings())
             try await ours.value("CREATE TABLE t AS SELECT generate_series(1, 10000) AS id")
             try await ours.stop()
             let local = try await position(of: ours)

@@ -62,8 +62,25 @@ final class TestMember: Sendable {
     var control: ControlDataReader { ControlDataReader(dataDirectory: server.files.dataDirectory, binaries: programs) }
     var rewind: Rewind { Rewind(server: server, binaries: programs, logger: testLogger) }
 
-    /// initdb, start, users: a new primary.
-    func bootstrap(_ settings: BootstrapSettings = BootstrapSettings()) async throws {
+    private static let template = DataDirectoryTemplate {
+        let member = try TestMember("template")
+        try await member.runInitdb(BootstrapSettings())
+        return member.directory
+    }
+
+    /// Starts a new primary from a copy of a data directory that was initialized with the default settings.
+    func bootstrap() async throws {
+        try await Self.template.copy(to: server.settings.dataDirectory)
+        try await startAndCreateRoles(BootstrapSettings())
+    }
+
+    /// Starts a new primary with its own initdb run, and so with its own superuser and system identifier.
+    func bootstrap(_ settings: BootstrapSettings) async throws {
+        try await runInitdb(settings)
+        try await startAndCreateRoles(settings)
+    }
+
+    private func runInitdb(_ settings: BootstrapSettings) async throws {
         var settings = settings
         if settings.initdbOptions.isEmpty {
             // Before 14 the superuser's password is kept in the older way, unless this asks for the newer one.
@@ -74,6 +91,9 @@ final class TestMember: Sendable {
             ]
         }
         try await Bootstrap(server: server, settings: settings, binaries: programs).run(by: soon(120))
+    }
+
+    private func startAndCreateRoles(_ settings: BootstrapSettings) async throws {
         try await startAsPrimary()
         try await BootstrapUsers(server: server, binaries: programs).createRoles(
             on: superuser, postBootstrapScript: settings.postBootstrapCommand, by: soon())

@@ -5,7 +5,6 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
-import Synchronization
 import SystemPackage
 import TestSupport
 import Testing
@@ -33,17 +32,27 @@ final class TestServer: Sendable {
     let programs = installedPrograms
     var data: String { settings.dataDirectory.string }
 
+    private static let template = DataDirectoryTemplate {
+        let directory = try makePostgresDirectory()
+        let result = try await installedPrograms.run(
+            .initdb,
+            ["-D", directory + "/data", "--no-sync", "-A", "trust", "-U", "postgres", "-E", "UTF8", "--locale=C"],
+            by: soon(120))
+        try #require(result.isSuccess, "\(result.errorOutput)")
+        return directory
+    }
+
     /// A fresh primary's data directory, not started.
     init() async throws {
-        directory = try Self.makeDirectory()
+        directory = try makePostgresDirectory()
         settings = try Self.settings(directory)
-        try await Self.copy(try await Template.shared.path(), settings.dataDirectory.string)
+        try await Self.template.copy(to: settings.dataDirectory)
         try await configure()
     }
 
     /// A standby of a running server.
     init(standbyOf primary: TestServer) async throws {
-        directory = try Self.makeDirectory()
+        directory = try makePostgresDirectory()
         settings = try Self.settings(directory)
         let result = try await programs.run(
             .baseBackup,
@@ -117,21 +126,6 @@ final class TestServer: Sendable {
         settings.parameters["unix_socket_directories"] = .string(directory)
         return settings
     }
-
-    fileprivate static func makeDirectory() throws -> String {
-        var template = Array("/tmp/patroni-pg.XXXXXX".utf8CString)
-        guard mkdtemp(&template) != nil else { throw Errno.last }
-        let path = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
-        if geteuid() == 0, let user = SystemUser.named("postgres") { _ = chown(path, user.id, gid_t.max) }
-        return path
-    }
-
-    fileprivate static func copy(_ source: String, _ target: String) async throws {
-        var plain = installedPrograms
-        plain.commandPrefix = []
-        let result = try await plain.run("cp", ["-a", source, target], by: soon(60))
-        try #require(result.isSuccess, "\(result.errorOutput)")
-    }
 }
 
 /// Runs the body with a server, which is gone afterwards whatever happened.
@@ -146,32 +140,6 @@ func withServer<Value>(_ body: (TestServer) async throws -> Value) async throws 
         throw error
     }
 }
-
-/// The one initdb of a test run.
-private actor Template {
-    static let shared = Template()
-    private var made: Task<String, any Error>?
-
-    func path() async throws -> String {
-        let task = made ?? Task { try await Self.make() }
-        made = task
-        return try await task.value
-    }
-
-    private static func make() async throws -> String {
-        let directory = try TestServer.makeDirectory()
-        templateToRemove.withLock { $0 = directory }
-        atexit { templateToRemove.withLock { path in try? FileTree.remove(FilePath(path)) } }
-        let result = try await installedPrograms.run(
-            .initdb,
-            ["-D", directory + "/data", "--no-sync", "-A", "trust", "-U", "postgres", "-E", "UTF8", "--locale=C"],
-            by: soon(120))
-        try #require(result.isSuccess, "\(result.errorOutput)")
-        return directory + "/data"
-    }
-}
-
-private let templateToRemove = Mutex("")
 
 extension Postmaster {
     /// The postmaster that runs there.
