@@ -120,6 +120,9 @@ def backup_setup(site: Site) -> None:
 
         for words in ('Created stanza', 'Backup plan', '[1/', '[2/', 'is the new primary', 'Taking a full backup'):
             kill_after(pg1, SETUP, words)
+            # An agent completes the restart that the command has requested, and cannot be checked until then.
+            for node in nodes:
+                shows(node, METRICS.replace('/metrics', '/patroni'), '{"state": "running"')
             healthy(nodes)
         pg1.run(SETUP, loud=True)
         expect([sql(node, 'SHOW archive_mode') for node in nodes] == ['on'] * 3, 'archive_mode is off')
@@ -130,6 +133,8 @@ def backup_setup(site: Site) -> None:
         writer.verify()
 
     pg4 = site.machine('pg4', 4)
+    # No node can join until the agents have ended the claim of the killed rolling restart.
+    until(lambda: expect('rolling restart' not in pg1.attempt('patronictl why')[1], 'the claim has not expired'))
     refuses(pg4, f'mount -t tmpfs -o mode=1777 tmpfs /srv/shared; {join}', "could not find the cluster's backups")
     pg4.run(f'umount /srv/shared; {join}')
     until(lambda: pg4.run('patronictl switchover --force --candidate pg4 | grep Successfully'

@@ -5,7 +5,7 @@ import time
 from collections.abc import Sequence
 from functools import partial
 
-from .checks import CONTROL, cluster, expect, healthy, invitation, refuses, shows, sql
+from .checks import CONTROL, ETCDCTL, cluster, expect, healthy, invitation, refuses, shows, sql
 from .site import Machine, Site, say, until
 from .writer import ContinuousWriter
 
@@ -35,6 +35,16 @@ def start_until(node: Machine, command: str, words: str) -> 'subprocess.Popen[st
         if words in line and not line.startswith('  - '):
             return process
     raise AssertionError(f'{command} on {node.name} has ended before "{words}": {output}')
+
+
+def wait_for_etcd(nodes: Sequence[Machine]) -> None:
+    """A node completes its step after the command was killed, and a new rotation is refused while that step restarts etcd."""
+    for node in nodes:
+        until(partial(node.run, f'flock /run/patroni-machine.lock {ETCDCTL} endpoint health'))
+
+
+def expect_unlisted(node: Machine, observer: Machine) -> None:
+    expect(not re.search(rf'\| {node.name} ', observer.run(f'{CONTROL} list')), f'{node.name} is registered in the DCS')
 
 
 def expect_finished(nodes: Sequence[Machine]) -> None:
@@ -129,6 +139,7 @@ def rotate_killed(site: Site) -> None:
                 time.sleep(0.1)
                 node.kill(process)
                 say(f'killed on {node.name} at "{words}"')
+                wait_for_etcd(nodes)
                 expect(healthy(nodes) is nodes[0], 'the primary has changed')
             shows(nodes[0], f'{CONTROL} why', 'rotation has not finished')
             refuses(nodes[1], 'patroni token', 'rotation has not finished')
@@ -153,6 +164,7 @@ def rotate_killed(site: Site) -> None:
                 writer.wait_for_commit()
                 leader.boot()
                 healthy(nodes, nodes)
+                wait_for_etcd(nodes)
             until(lambda c=command, n=leader: n.run(c))
             expect_finished(nodes)
         writer.verify()
@@ -230,6 +242,8 @@ def rotate_down(site: Site) -> None:
             for kind in kinds:
                 outage = ' --allow-etcd-outage' if kind == 'ca' else ''
                 pg2.run(f'patroni rotate {kind} --yes --skip {down.name}{outage}', loud=True)
+            # The previous member key must expire first, so that a new registration can be detected.
+            until(partial(expect_unlisted, down, pg2))
             down.boot()
             shows(down, 'systemctl status --full patroni-care', MISSED)
             shows(pg2, f'{CONTROL} why', f'{down.name} {MISSED}')
@@ -237,7 +251,7 @@ def rotate_down(site: Site) -> None:
                 shows(down, 'systemctl status --full patroni', MISSED)
                 shows(down, f'{CONTROL} why', MISSED)
                 until(partial(down.run, '! runuser -u postgres -- pg_isready'))
-                expect(not re.search(rf'\| {down.name} ', pg2.run(f'{CONTROL} list')), 'the node has registered')
+                expect_unlisted(down, pg2)
             clones = down.run('journalctl -u patroni').count('basebackup')
             down.run(invitation(pg2.run('patroni token')), loud=True)
             pg2.run('patroni token --revoke')
