@@ -194,6 +194,19 @@ package struct Recovery: Sendable {
     private func replay(
         _ plan: RecoveryPlan, with server: RecoveryServer, _ progress: (String) -> Void
     ) async throws(BackupError) {
+        try await tablespaces.setLinks(writable: false)
+        do throws(BackupError) { try await replayWithRetries(plan, with: server, progress) } catch {
+            guard error.message.contains("Tablespace/CREATE") else { throw error }
+            try await allowTablespaceCreation(in: plan)
+            try await replayWithRetries(plan, with: server, progress)
+        }
+        try await tablespaces.setLinks(writable: true)
+        try await tablespaces.removeDropped()
+    }
+
+    private func replayWithRetries(
+        _ plan: RecoveryPlan, with server: RecoveryServer, _ progress: (String) -> Void
+    ) async throws(BackupError) {
         var nextReport = time.now + .seconds(10)
         let control = sourceControlDirectory.appending("global")
         try await workspace.shell(#"mkdir -p -- "$1""#, [control.string])
@@ -203,32 +216,22 @@ package struct Recovery: Sendable {
             let names = await server.logTail().flatMap { $0.split(separator: "\"") }
             if let segment = names.compactMap({ WALSegmentName($0) }).last { progress("replaying segment \(segment)") }
         }
-        func recover() async throws(BackupError) {
-            var replaying = server
-            replaying.settings.merge(plan.targetSettings) { $1 }
-            // PostgreSQL requests a history file last, when it chooses the new timeline.
-            let copy = MemberBackupSettings.walCommand(["cp", "global/pg_control", control.string])
-            replaying.settings["restore_command"] = "case %f in *.history) \(copy);; esac; \(restoreCommand)"
-            // PostgreSQL resumes at its last restartpoint. The delay starts again if the replay has reached another file.
-            var (delay, lastFailure): (Duration, BackupError?) = (.zero, nil)
-            while true {
-                do throws(BackupError) { return try await replaying.recover(onPoll: poll) } catch {
-                    (delay, lastFailure) = (error == lastFailure ? delay * 2 : .seconds(5), error)
-                    guard error.message.contains("could not restore file"), delay <= .seconds(40) else { throw error }
-                    progress("could not read WAL from the repository, retrying in \(delay.components.seconds) s")
-                    await time.sleep(until: time.now + delay)
-                    if Task.isCancelled { throw BackupError.cancelled }
-                }
+        var replaying = server
+        replaying.settings.merge(plan.targetSettings) { $1 }
+        // PostgreSQL requests a history file last, when it chooses the new timeline.
+        let copy = MemberBackupSettings.walCommand(["cp", "global/pg_control", control.string])
+        replaying.settings["restore_command"] = "case %f in *.history) \(copy);; esac; \(restoreCommand)"
+        // PostgreSQL resumes at its last restartpoint. The delay starts again if the replay has reached another file.
+        var (delay, lastFailure): (Duration, BackupError?) = (.zero, nil)
+        while true {
+            do throws(BackupError) { return try await replaying.recover(onPoll: poll) } catch {
+                (delay, lastFailure) = (error == lastFailure ? delay * 2 : .seconds(5), error)
+                guard error.message.contains("could not restore file"), delay <= .seconds(40) else { throw error }
+                progress("could not read WAL from the repository, retrying in \(delay.components.seconds) s")
+                await time.sleep(until: time.now + delay)
+                if Task.isCancelled { throw BackupError.cancelled }
             }
         }
-        try await tablespaces.setLinks(writable: false)
-        do throws(BackupError) { try await recover() } catch {
-            guard error.message.contains("Tablespace/CREATE") else { throw error }
-            try await allowTablespaceCreation(in: plan)
-            try await recover()
-        }
-        try await tablespaces.setLinks(writable: true)
-        try await tablespaces.removeDropped()
     }
 
     /// Lets a replay that has failed at CREATE TABLESPACE continue, or throws if that is not safe.
