@@ -7,13 +7,14 @@ import Testing
     @Test(arguments: ["ARCHITECTURE.md", "CONTRIBUTING.md"])
     func `every quoted type and path exists`(_ path: String) throws {
         let text = try #require(SourceTree.file(path)).text
+        let keywords = ["struct", "enum", "class", "actor", "protocol"]
         var known: Set<Substring> = ["Any", "Codable", "FilePath", "CFencer"]
         for file in SourceTree.sources + SourceTree.tests {
             known.formUnion(file.path.split(separator: "/"))
-            for line in SourceTree.code[file.path] ?? [] {
+            for line in SourceTree.code[file.path] ?? [] where keywords.contains(where: { line.contains($0) }) {
                 let words = line.split { $0 == " " || $0 == ":" || $0 == "<" }
                 for (keyword, name) in zip(words, words.dropFirst())
-                where ["struct", "enum", "class", "actor", "protocol"].contains(keyword) {
+                where keywords.contains(String(keyword)) {
                     known.insert(name)
                 }
             }

@@ -9,14 +9,24 @@ import Testing
             line.split(separator: "\t").first.map(String.init)
         })
 
+    /// Omits the lines that cannot contain an ID, because a regular expression is slow on the whole project.
+    private static func linesWithPrefixes(in text: String) -> String {
+        let prefixes = ["HA-", "API-", "CFG-", "CTL-", "DCS-", "TOOL-", "GUC-"].filter { text.contains($0) }
+        if prefixes.isEmpty { return "" }
+        return text.split(separator: "\n").filter { line in prefixes.contains { line.contains($0) } }.joined(
+            separator: "\n")
+    }
+
     /// The IDs a text names.
     static func identifiers(in text: String) -> [String] {
-        text.matches(of: #/\b(?:HA|API|CFG|CTL|DCS|TOOL|GUC)-[0-9]{3}\b/#).map { String($0.0) }
+        linesWithPrefixes(in: text).matches(of: #/\b(?:HA|API|CFG|CTL|DCS|TOOL|GUC)-[0-9]{3}\b/#).map { String($0.0) }
     }
 
     /// The IDs that a text names by themselves: `HA-001 to HA-005` names none.
     static func claims(in text: String) -> [String] {
-        identifiers(in: text.replacing(#/[A-Z]+-[0-9]{3}(?: to |…|–|\.\.\.)(?:[A-Z]+-)?[0-9]{3}/#, with: ""))
+        identifiers(
+            in: linesWithPrefixes(in: text).replacing(
+                #/[A-Z]+-[0-9]{3}(?: to |…|–|\.\.\.)(?:[A-Z]+-)?[0-9]{3}/#, with: ""))
     }
 
     @Test func `the list of IDs is there`() {

@@ -53,6 +53,8 @@ import Testing
         var description: String { "\(file) imports \(module)" }
     }
 
+    private static let sourceImports = imports(of: SourceTree.sources)
+
     static func imports(of files: [SourceFile]) -> [Import] {
         files.flatMap { file in
             file.lines.filter { $0.contains("import ") }.compactMap { line in
@@ -65,19 +67,19 @@ import Testing
     }
 
     @Test func `nothing imports Foundation`() {
-        for found in Self.imports(of: SourceTree.sources + SourceTree.tests) {
+        for found in Self.sourceImports + Self.imports(of: SourceTree.tests) {
             #expect(!found.module.hasSuffix("Foundation"), "\(found): 45 MB of binary; FoundationEssentials will do")
         }
     }
 
     @Test func `the pure modules import only each other`() {
-        for found in Self.imports(of: SourceTree.sources) where Self.pure.contains(found.file.module) {
+        for found in Self.sourceImports where Self.pure.contains(found.file.module) {
             #expect(Self.pure.contains(found.module), "\(found): a pure module has no I/O, no clock and no library")
         }
     }
 
     @Test func `imports point down and every library stays in its home`() {
-        for found in Self.imports(of: SourceTree.sources) {
+        for found in Self.sourceImports {
             let own = Self.layer[found.file.module]
             #expect(own != nil, "\(found.file): the module \(found.file.module) has no layer in ModulesTests")
             if let homes = Self.homes[found.module] {

@@ -168,6 +168,7 @@ private struct FunctionFinder {
     }
 
     private static func declaredName(in line: Substring) -> String? {
+        guard ["func", "init", "subscript"].contains(where: { line.contains($0) }) else { return nil }
         let words = line.split(whereSeparator: { $0 == " " || $0 == "(" || $0 == "<" || $0 == "?" })
         for (index, word) in words.enumerated() {
             switch word {
