@@ -52,7 +52,7 @@ dist: ## build the packages, chart, SBOM and checksums in dist/, and sign them i
 	scripts/dist
 
 dist-arm64: export CROSS_ARM64 = 1
-dist-arm64: ## unverified: the same for arm64, cross-compiled on x86-64, in dist/arm64/ (needs root and qemu-user-static)
+dist-arm64: ## the same for arm64, cross-compiled on x86-64, in dist/arm64/ (needs root and qemu-user-static)
 	@scripts/install-sysroot .build-arm64/sysroot
 	@scripts/install-dependencies --dist
 	scripts/cross-build
