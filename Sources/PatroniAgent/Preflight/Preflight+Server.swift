@@ -206,19 +206,14 @@ extension Preflight {
     func restPortFinding() async -> PreflightFinding {
         let listen = localConfiguration.restAPI.listen
         let port = listen.port
-        if let patroni = await LocalAgentProbe.fetchMemberIdentity(
-            at: listen, isTLS: localConfiguration.restAPI.tls != nil, client: localConfiguration.apiClient.tls,
-            timeout: .seconds(2))
-        {
-            let name = patroni["name"]?.string ?? "?"
-            if name == localConfiguration.name.text, patroni["scope"]?.string == localConfiguration.scope {
-                return .ok("REST API's port", "\(port) is in use by this member's agent")
-            }
+        switch await LocalAgentProbe(localConfiguration).listener(timeout: .seconds(2)) {
+        case .thisMember: return .ok("REST API's port", "\(port) is in use by this member's agent")
+        case .otherMember(let name):
             return PreflightFinding(
                 "REST API's port", .failure, "\(port) is already in use by member \"\(name)\"",
                 remedy: "Specify a different port in \"restapi.listen\".")
+        case nil: return await portFinding("REST API's port", port, at: listen.host)
         }
-        return await portFinding("REST API's port", port, at: listen.host)
     }
 
     private func portFinding(_ name: String, _ port: Int, at host: String) async -> PreflightFinding {

@@ -51,10 +51,7 @@ struct Preflight: Sendable {
     /// Returns the cluster's problems if this member's agent is running. They do not keep it from starting, so they are
     /// only warnings. etcd has a check of its own.
     private func clusterProblemFindings() async -> [PreflightFinding] {
-        let api = localConfiguration.restAPI
-        let page = await LocalAgentProbe.fetch(
-            "problems", at: api.listen, isTLS: api.tls != nil, client: localConfiguration.apiClient.tls,
-            timeout: dcsTimeout)
+        let page = await LocalAgentProbe(localConfiguration).fetch("problems", timeout: dcsTimeout)
         return (page?["problems"]?.array ?? []).compactMap(ClusterProblem.init(json:))
             .filter { $0.severity != .info && $0.code != .etcd }
             .map {

@@ -60,7 +60,7 @@ struct PatroniProgram: Sendable {
         if let obstacle = version.flatMap(OldestSupportedVersion.unsupportedReason) { throw StartFailure(obstacle) }
         let signals = try signalStream()
         // This check must precede the guards, which replace the fencer of the data directory.
-        if await LocalAgentProbe.isRunning(localConfiguration, timeout: .seconds(1)) {
+        if await LocalAgentProbe(localConfiguration).listener(timeout: .seconds(1)) == .thisMember {
             throw StartFailure(Reason.memberNameIsTaken.logLine(for: localConfiguration.name))
         }
         let guards = await LeaseGuards(localConfiguration, configuration.cluster, time: time)

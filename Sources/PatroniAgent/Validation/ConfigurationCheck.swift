@@ -24,7 +24,7 @@ struct ConfigurationCheck: Sendable {
         var check = self
         // Accept ports that are in use if this member is already running, because it occupies its own ports.
         if !ignoresListenPorts {
-            check.ignoresListenPorts = await LocalAgentProbe.isRunning(tree, timeout: portProbeTimeout)
+            check.ignoresListenPorts = await LocalAgentProbe(tree)?.listener(timeout: portProbeTimeout) == .thisMember
         }
         for (requirement, path, value) in validation.hostRequirements {
             complaints += await check.errors(for: requirement).map {

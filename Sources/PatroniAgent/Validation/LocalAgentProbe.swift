@@ -6,43 +6,47 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 
-enum LocalAgentProbe {
-    /// Returns whether this member's agent is already running, by checking that the local REST API reports the `scope`
-    /// and `name` configured in `tree`.
-    static func isRunning(_ tree: JSONObject, timeout: Duration) async -> Bool {
+struct LocalAgentProbe {
+    enum Listener: Equatable {
+        case thisMember
+        case otherMember(name: String)
+    }
+
+    private let name: String
+    private let scope: String
+    private let listen: Endpoint
+    private let isTLS: Bool
+    private var clientTLS = ClientTLSSettings()
+
+    init(_ member: AgentConfiguration) {
+        (name, scope, listen) = (member.name.text, member.scope, member.restAPI.listen)
+        (isTLS, clientTLS) = (member.restAPI.tls != nil, member.apiClient.tls)
+    }
+
+    /// Reads settings that have not been validated. Returns nil if they lack the member's name, scope or address.
+    init?(_ tree: JSONObject) {
         guard let name = tree["name"]?.string, let scope = tree["scope"]?.string, let api = tree["restapi"],
             let listen = api["listen"]?.string, let (host, port) = Endpoint.splitHostAndPort(listen, defaultPort: 8008)
-        else { return false }
-        let member = await fetchMemberIdentity(
-            at: Endpoint(host: host, port: port), isTLS: api["certfile"]?.string != nil, client: ClientTLSSettings(),
-            timeout: timeout)
-        return member?["name"]?.string == name && member?["scope"]?.string == scope
+        else { return nil }
+        (self.name, self.scope, self.listen) = (name, scope, Endpoint(host: host, port: port))
+        isTLS = api["certfile"]?.string != nil
     }
 
-    /// Returns whether the agent of the configured member responds at `restapi.listen`.
-    static func isRunning(_ member: AgentConfiguration, timeout: Duration) async -> Bool {
-        let identity = await fetchMemberIdentity(
-            at: member.restAPI.listen, isTLS: member.restAPI.tls != nil, client: member.apiClient.tls, timeout: timeout)
-        return identity?["name"]?.string == member.name.text && identity?["scope"]?.string == member.scope
-    }
-
-    /// Returns the `patroni` section of the status page at `restapi.listen`, which has the cluster and member name.
-    /// Returns nil if no agent responds there.
-    static func fetchMemberIdentity(
-        at listen: Endpoint, isTLS: Bool, client: ClientTLSSettings, timeout: Duration
-    ) async -> JSONObject? {
-        await fetch("patroni", at: listen, isTLS: isTLS, client: client, timeout: timeout)?["patroni"]?.object
+    /// Returns whose agent responds at `restapi.listen`, or nil if none does.
+    func listener(timeout: Duration) async -> Listener? {
+        guard let identity = await fetch("patroni", timeout: timeout)?["patroni"]?.object else { return nil }
+        let reportedName = identity["name"]?.string
+        return reportedName == name && identity["scope"]?.string == scope
+            ? .thisMember : .otherMember(name: reportedName ?? "?")
     }
 
     /// Returns the JSON response to `GET /path`, or nil if there is none.
-    static func fetch(_ path: String, at listen: Endpoint, isTLS: Bool, client: ClientTLSSettings, timeout: Duration)
-        async -> JSON?
-    {
+    func fetch(_ path: String, timeout: Duration) async -> JSON? {
         let host = ["", "*", "0.0.0.0", "::"].contains(listen.host) ? "127.0.0.1" : listen.host
         let url = "\(isTLS ? "https" : "http")://\(Endpoint(host: host, port: listen.port))/\(path)"
         // Skip verification of the server certificate, which might be issued for another address. The member is
         // identified by the cluster and member name in the response instead.
-        var tls = client
+        var tls = clientTLS
         tls.verifiesServer = false
         guard let transport = try? HTTPTransport(tls: tls) else { return nil }
         let response = try? await transport.send(HTTPRequest(.get, url), by: SystemClock().now + timeout)

@@ -38,7 +38,7 @@ package struct AgentBackend: APIBackend {
         var health = await ports.server.monitor.checkHealth(members: members)
         if await agent.isConfigurationFileRejected {
             // The error can quote the file, so it appears only in the log.
-            let name = await agent.configuration.effective.agent.name
+            let name = ports.status.current.name
             health.problems.append(
                 ClusterProblem(
                     .invalidConfigurationFile, on: name,
