@@ -133,8 +133,6 @@ def backup_setup(site: Site) -> None:
         writer.verify()
 
     pg4 = site.machine('pg4', 4)
-    # No node can join until the agents have ended the claim of the killed rolling restart.
-    until(lambda: expect('rolling restart' not in pg1.attempt('patronictl why')[1], 'the claim has not expired'))
     refuses(pg4, f'mount -t tmpfs -o mode=1777 tmpfs /srv/shared; {join}', "could not find the cluster's backups")
     pg4.run(f'umount /srv/shared; {join}')
     until(lambda: pg4.run('patronictl switchover --force --candidate pg4 | grep Successfully'

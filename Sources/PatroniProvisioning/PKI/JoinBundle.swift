@@ -1,6 +1,7 @@
 // The response of the join service, which contains everything that a new node needs to set itself up.
 
 import PatroniClusterModel
+import PatroniDCSCore
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
@@ -20,7 +21,7 @@ struct JoinBundle: Sendable, Equatable {
     var etcdMembers: [EtcdClusterStatus.Member] = []
     var backup: JoinBackupSettings?
     var clientAddress: String
-    /// Why a cluster operation prevents a join. An interrupted join is no obstacle, because its claim expires.
+    /// Why a cluster operation prevents a join. The joining node itself waits for another membership change.
     var operationObstacle: String?
 
     init(scope: String, clientAddress: String) {
@@ -28,7 +29,8 @@ struct JoinBundle: Sendable, Equatable {
         self.clientAddress = clientAddress
     }
 
-    /// Builds the response from this node's configuration.
+    /// Builds the response from this node's configuration. It first waits for the claim of an interrupted command to
+    /// expire.
     init(from host: Host, isWitness: Bool, client: String) async throws(NodeError) {
         let node = try NodeRecord.require(host.layout)
         let member = try LocalMember(host)
@@ -37,8 +39,11 @@ struct JoinBundle: Sendable, Equatable {
         if node.runsEtcd { etcdMembers = try await EtcdAdmin(host, node).clusterStatus().members }
         let cluster = try await member.cluster()
         memberNames = cluster.members.map(\.name.text)
-        operationObstacle = cluster.obstacle(toStarting: .membership).flatMap {
-            cluster.claim?.isHeldByCommand == true && cluster.claim?.kind == .membership ? nil : $0.multilineText
+        if cluster.claim?.isHeldByCommand != true || cluster.claim?.kind != .membership {
+            let operations = OperationDCS(time: host.time, opening: member.openDCS)
+            do { try await operations.requireAvailability(for: .membership) { _ in } } catch {
+                operationObstacle = error.multilineText
+            }
         }
         if isWitness { return }
         pemFiles[SetupPlan.caKeyFileName] = try OwnedFile.read(host.layout.caKey)

@@ -1,5 +1,5 @@
-// The HTTPS service that sends cluster credentials to `patroni join`. The service does not modify the cluster, and
-// listens only while a join token is valid.
+// The HTTPS service that sends cluster credentials to `patroni join`. It listens only while a join token is valid, and
+// changes nothing in the cluster except for ending an expired operation claim.
 
 import Logging
 import PatroniClusterModel
