@@ -114,6 +114,26 @@ import Testing
         }
     }
 
+    @Test func `the wait for a promotion is counted from the acquisition of the leader lock`() async throws {
+        let rig = try await Rig()
+        let (alpha, beta) = (try await rig.member("alpha"), try await rig.member("beta"))
+        await alpha.server.place(.primary, control: .inProduction)
+        beta.callbacks.beforePromotion {
+            await rig.time.pause(for: .seconds(10))
+            return nil
+        }
+        try await rig.running(alpha, beta) {
+            try await rig.settled(alpha, beta)
+            await rig.time.pause(for: .seconds(60))
+            await alpha.server.trouble { $0.startFails = true }
+            let crashedAt = rig.time.now
+            await alpha.server.crash()
+            try await rig.eventually("beta holds the leader lock") { beta.status.current.isLeader(at: rig.time.now) }
+            #expect(beta.status.current.role == .replica)
+            #expect(try #require(beta.status.current.stateChangedAt) >= crashedAt)
+        }
+    }
+
     @Test func `a restart in maintenance mode makes a primary only of who led last`() async throws {
         let rig = try await Rig()
         let (alpha, beta) = (try await rig.member("alpha"), try await rig.member("beta"))

@@ -14,7 +14,7 @@ final class StatusBoard {
     private(set) var lostWAL: DivergedWAL?
     private var dcsWriteError: DCSError?
     private var cancelledSwitchover: CancelledSwitchover?
-    private var lastChange: (state: MemberState, role: MemberRole, at: Moment)?
+    private var lastChange: (state: MemberState, role: MemberRole, awaitsPromotion: Bool, at: Moment)?
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
@@ -62,8 +62,11 @@ final class StatusBoard {
     /// Replaces the snapshot. Components call this method after every change that a health check must reflect immediately.
     func publishSnapshot() {
         var snapshot = snapshot
-        if lastChange?.state != snapshot.state || lastChange?.role != snapshot.role {
-            lastChange = (snapshot.state, snapshot.role, postgres.observedAt)
+        let awaitsPromotion = snapshot.role == .replica && snapshot.isLeader(at: postgres.observedAt)
+        if lastChange?.state != snapshot.state || lastChange?.role != snapshot.role
+            || lastChange?.awaitsPromotion != awaitsPromotion
+        {
+            lastChange = (snapshot.state, snapshot.role, awaitsPromotion, postgres.observedAt)
         }
         (snapshot.stateChangedAt, snapshot.job) = (lastChange?.at, memberStatus.job)
         statusHolder.publish(snapshot)

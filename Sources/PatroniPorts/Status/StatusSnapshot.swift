@@ -21,7 +21,7 @@ package struct StatusSnapshot: Sendable, Hashable {
 
     /// The server state according to the agent.
     package var state: MemberState
-    /// When ``state`` or ``role`` last changed.
+    /// When ``state`` or ``role`` last changed, or when this member acquired or lost the leader lock as a replica.
     package var stateChangedAt: Moment?
     package var job: Job?
     /// The role according to the agent. A SQL query result takes precedence (API-055, API-068).
