@@ -1,9 +1,12 @@
 // Situations without a leader or a store, and those of replicas.
 
 import Glibc
+import TestSupport
 
 extension RealSituation {
     private static let typo = #"unrecognized configuration parameter "shared_bufers""#
+    /// The member key expires with the leader lock. The dashboard adds how long it has been missing.
+    private static let leaderIsMissing = ["pg1 is not responding": "pg1 … missing from the DCS…"]
     private static let refused = ["etcd: connection refused": "…"]
 
     static let leaderless: [RealSituation] = [
@@ -16,21 +19,26 @@ extension RealSituation {
             try await stage.thaw(stage.pg3)
         },
         RealSituation(
-            "No leader", "The pre_promote script fails", ["pg2: Promotion": "…Promotion"]
+            "No leader", "The pre_promote script fails",
+            leaderIsMissing.merging(["pg2: Promotion": "…Promotion"]) { $1 }
         ) { stage in
             try await stage.refusePromotions()
             try await stage.leader.killNode()
         },
-        RealSituation("No leader", "Maintenance mode") { stage in
+        RealSituation("No leader", "Maintenance mode", leaderIsMissing) { stage in
             try await stage.change(#"{"pause": true}"#)
             try await stage.leader.killNode()
         },
-        RealSituation("No leader", "The primary's agent is stopped in maintenance mode") { stage in
+        RealSituation("No leader", "The primary's agent is stopped in maintenance mode", leaderIsMissing) { stage in
             try await stage.change(#"{"pause": true}"#)
             try await stage.leader.stop()
         },
         RealSituation("No leader", "All data directories are empty, but the cluster exists in the DCS") { stage in
             for member in stage.cluster.members { try await member.stop() }
+            // While a leader lock remains, the members try to clone its holder and report that error instead.
+            try await eventually("the leader lock is free", within: .seconds(60)) {
+                try await stage.cluster.key("leader").isEmpty
+            }
             for member in stage.cluster.members {
                 try await Shell.check("mv \(member.dataDirectory) \(member.dataDirectory).away")
                 try member.start()
@@ -113,7 +121,10 @@ extension RealSituation {
             try await stage.change(#"{"ttl": 120}"#)
             try await stage.pg3.killNode()
         },
-        RealSituation("Replica problems", "A replica's agent has crashed, but PostgreSQL is still streaming") { stage in
+        RealSituation(
+            "Replica problems", "A replica's agent has crashed, but PostgreSQL is still streaming",
+            ["pg3:8008": "127.0.0.1:…"]
+        ) { stage in
             try await stage.change(#"{"ttl": 120}"#)
             try await stage.pg3.killAgent()
         },

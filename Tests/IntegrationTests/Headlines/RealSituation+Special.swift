@@ -22,7 +22,8 @@ extension RealSituation {
 
     static let patroni: [RealSituation] = [
         RealSituation(
-            "Writes available", "The leader runs Patroni, which has no write probe", views: [.top, .ready]
+            "Writes available", "The leader runs Patroni, which has no write probe",
+            ["pg1 reported": "pg1, pg2 and pg3 reported"], views: [.top, .ready]
         ) { _ in },
         // Its key may have expired by then.
         RealSituation(

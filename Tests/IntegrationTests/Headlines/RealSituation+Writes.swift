@@ -11,7 +11,7 @@ extension RealSituation {
             try await stage.change(#"{"member_slots_ttl": 0}"#)
             for member in [stage.pg2, stage.pg3] { try await member.stop() }
         },
-        RealSituation("Writes available", "Pending restart") { stage in
+        RealSituation("Writes available", "Pending restart", ["on pg2.": "on pg2 for max_connections."]) { stage in
             try await stage.pg2.sql("ALTER SYSTEM SET max_connections = 30")
             try await stage.pg2.sql("SELECT pg_reload_conf()")
         },
@@ -26,7 +26,13 @@ extension RealSituation {
         RealSituation("Writes available", "All replicas are tagged nofailover") { stage in
             try await stage.configure("tags: {nofailover: true}", stage.pg2, stage.pg3)
         },
-        RealSituation("Writes available", "synchronous_mode: on without a synchronous standby") { stage in
+        RealSituation(
+            "Writes available", "synchronous_mode: on without a synchronous standby",
+            [
+                "There is no synchronous standby. If this lasts longer than a few seconds, check the log on pg1.":
+                    "No replica can be a synchronous standby. Remove the nosync or sync_priority tag from a replica."
+            ]
+        ) { stage in
             try await stage.configure("tags: {nosync: true}", stage.pg2, stage.pg3)
             try await stage.change(#"{"synchronous_mode": true}"#)
         },
@@ -119,7 +125,10 @@ extension RealSituation {
             try await stage.change(#"{"ttl": 60}"#)
             try await stage.cutOff(stage.leader)
         },
-        RealSituation("Leader failures", "The new leader holds the lock and is being promoted") { stage in
+        RealSituation(
+            "Leader failures", "The new leader holds the lock and is being promoted",
+            ["If this lasts longer than a few seconds, check the PostgreSQL log on pg1.": "Wait a few seconds."]
+        ) { stage in
             try await stage.lead(stage.pg2)
             try await stage.holdPromotions()
             try stage.begin(

@@ -58,7 +58,8 @@ extension Stage {
                     ) {
                         let said = try await self.ask(view, at: observer)
                         if try Self.agree(said, row, in: view) { return true }
-                        throw Missing(what: "agreement: \(said.output.prefix(900))\(said.errors.prefix(300))")
+                        let headline = (try? JSON.parse(said.output))?["headline"]?.text() ?? said.output
+                        throw Missing(what: "agreement: \(headline.prefix(900))\(said.errors.prefix(300))")
                     }
                 }
             }
