@@ -43,6 +43,8 @@ import Testing
                 throw JobFailure("the rewind did not fail")
             }
             #expect(reason.contains("unreadable"))
+            #expect(
+                await old.rewind.recoverInSingleUserMode(by: soon()) == PartialRewindMarker.startFailure.explanation)
             let server = try await old.database().server
             await #expect(throws: PartialRewindMarker.startFailure) {
                 try await server.postmaster.start(.standby(.nobody), timeout: .seconds(20))
@@ -53,6 +55,23 @@ import Testing
             try await old.clone(from: new)
             try await marker(of: old).allowStart()
             #expect(!FileReading.exists(old.server.files.dataDirectory.appendingSuffix(".rewinding")))
+        }
+    }
+
+    /// `make versions` runs the previous test with the real pg_rewind of that version.
+    @Test func `on PostgreSQL 13, the marker still applies after the source's control file was copied`() async throws {
+        try await withDivergedPair { old, new in
+            try await interruptRewind(of: old)
+            let data = old.server.files.dataDirectory
+            try AtomicFile.write(data.appending("PG_VERSION"), "13\n")
+            try AtomicFile.write(
+                data.appending("global/pg_control"),
+                try FileReading.bytes(new.server.files.dataDirectory.appending("global/pg_control")))
+            await #expect(throws: PartialRewindMarker.startFailure) { try await marker(of: old).allowStart() }
+            await #expect(throws: PartialRewindMarker.startFailure) { try await interruptRewind(of: old) }
+
+            try AtomicFile.write(data.appending("backup_label"), "")
+            try await marker(of: old).allowStart()
         }
     }
 

@@ -1,6 +1,7 @@
 // Records that pg_rewind might have replaced only some files of the data directory.
 
 import PatroniClusterModel
+import PatroniConfiguration
 import PatroniPlatform
 import PatroniPorts
 import SystemPackage
@@ -10,7 +11,8 @@ import SystemPackage
 ///
 /// The marker is a copy of that control file followed by the source's timeline, and applies only while the control file
 /// is unchanged. pg_rewind updates the control file last, so a completed rewind, a new base backup and a restore all
-/// invalidate the marker.
+/// invalidate the marker. The exception is PostgreSQL 13, whose pg_rewind first copies the source's control file like any
+/// other file.
 struct PartialRewindMarker: Sendable {
     static let startFailure = JobFailure(
         """
@@ -27,9 +29,14 @@ struct PartialRewindMarker: Sendable {
         [dataDirectory.appending("patroni.rewinding"), dataDirectory.appendingSuffix(".rewinding")]
     }
 
+    /// Throws if the directory might be partly rewound.
+    func requireCompleteData() async throws(JobFailure) {
+        if try await perform({ () throws(FileError) in try applicableContents() }) != nil { throw Self.startFailure }
+    }
+
     /// Throws if the directory might be partly rewound. Otherwise removes an obsolete marker.
     func allowStart() async throws(JobFailure) {
-        if try await perform({ () throws(FileError) in try applicableContents() }) != nil { throw Self.startFailure }
+        try await requireCompleteData()
         try await perform { () throws(FileError) in try RewindTablespaces(dataDirectory: dataDirectory).restore() }
         await offPool { remove() }
     }
@@ -44,8 +51,11 @@ struct PartialRewindMarker: Sendable {
         async throws(JobFailure) -> Result<ProgramResult, ProgramError>
     {
         let previous = try await perform { () throws(FileError) in try applicableContents() }
-        let contents = try await perform { () throws(FileError) in try readControlFile() + Array("\(source)".utf8) }
-        if let previous, previous != contents { throw Self.changedSourceFailure }
+        let control = try await perform { () throws(FileError) in try readControlFile() }
+        let contents = control + Array("\(source)".utf8)
+        if let previous, previous != contents {
+            throw !control.isEmpty && previous.starts(with: control) ? Self.changedSourceFailure : Self.startFailure
+        }
         try await perform { () throws(FileError) in try write(contents) }
         let result = await Result.of { () async throws(ProgramError) -> ProgramResult in try await rewind() }
         let isPartial = previous != nil || Self.mightHaveStoppedMidway(result)
@@ -74,10 +84,19 @@ struct PartialRewindMarker: Sendable {
 
     private func applicableContents() throws(FileError) -> [UInt8]? {
         for path in paths where FileReading.exists(path) {
-            let contents = try FileReading.bytes(path)
-            if contents.starts(with: try readControlFile()) { return contents }
+            let (contents, control) = (try FileReading.bytes(path), try readControlFile())
+            if contents.starts(with: control) || mightBeCopyFromSource(control) { return contents }
         }
         return nil
+    }
+
+    /// The source of a rewind is a running primary. A base backup has such a control file too, but also a
+    /// `backup_label`. pg_rewind can have truncated `PG_VERSION`.
+    private func mightBeCopyFromSource(_ control: [UInt8]) -> Bool {
+        let (stateOffset, inProduction) = (16, UInt8(6))
+        return DataDirectoryVersion.read(dataDirectory) ?? 13 < 14
+            && control.dropFirst(stateOffset).first == inProduction
+            && !FileReading.exists(dataDirectory.appending("backup_label"))
     }
 
     private func readControlFile() throws(FileError) -> [UInt8] {
@@ -93,7 +112,8 @@ struct PartialRewindMarker: Sendable {
         if errors.count == paths.count, let first = errors.first { throw first }
     }
 
-    private func remove() {
+    /// This call blocks.
+    func remove() {
         for path in paths { try? FileTree.remove(path) }
     }
 }

@@ -161,6 +161,9 @@ package struct Rewind: Sendable {
         if server.version >= 150_000, await offPool({ FileReading.exists(data.appending("backup_label")) }) {
             return "cannot run crash recovery in single-user mode: the data directory contains a backup_label file"
         }
+        do { try await PartialRewindMarker(dataDirectory: data).requireCompleteData() } catch {
+            return error.explanation
+        }
         await archivePendingWAL(by: deadline)
         await offlineArchiver.clearArchiveStatus()
         do throws(FileError) { try await ServerConfiguration(server).removeSignalFiles() } catch {

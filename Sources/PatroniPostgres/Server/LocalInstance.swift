@@ -120,8 +120,9 @@ package final class LocalInstance {
     /// Adapts to data that a clone or a bootstrap has created. The binaries apply until the configuration is reloaded.
     func adoptNewDataDirectory() async {
         invalidateVersion()
-        guard settings.matchesDataVersion else { return }
         let (current, data) = (binaries.binDirectory, settings.dataDirectory)
+        await offPool { PartialRewindMarker(dataDirectory: data).remove() }
+        guard settings.matchesDataVersion else { return }
         binaries.binDirectory = await offPool { DataDirectoryVersion.binDirectory(like: current, for: data) } ?? current
     }
 
