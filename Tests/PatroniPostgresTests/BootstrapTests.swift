@@ -13,13 +13,13 @@ import Testing
 @testable import PatroniSupport
 
 @Suite(.fewAtATime) struct BootstrapTests {
-    @Test func `a new cluster has its users, its rights and its files`() async throws {
+    @Test func `a bootstrap creates the roles, their privileges and the configuration files`() async throws {
         let member = try TestMember("one")
         try await withMembers(member) {
             var settings = BootstrapSettings()
             settings.initdbOptions = [
                 CommandLineToolOption("data-checksums"), CommandLineToolOption("no-sync"),
-                CommandLineToolOption("encoding", "'UTF8'"),
+                CommandLineToolOption("encoding", "'UTF8'"), CommandLineToolOption("auth-host", "scram-sha-256"),
             ]
             let hook = member.directory + "/hook"
             try AtomicFile.write(

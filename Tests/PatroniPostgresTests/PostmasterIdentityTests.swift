@@ -13,10 +13,12 @@ import Testing
 @Suite("Who the postmaster is", .fewAtATime) struct PostmasterIdentityTests {
     /// As Nix has them: the program is called `.postgres-wrapped`, and `postgres` is a script that becomes it.
     private func renamedPrograms(in directory: String) async throws -> PostgresBinaries {
-        let folder = directory + "/programs"
+        // A relocated PostgreSQL finds its other files relative to the end of this path.
+        let folder = directory + InstalledServer.folder
         var programs = installedPrograms
         let script = """
-            mkdir \(folder) && cd \(folder) && cp \(InstalledServer.folder)/postgres .postgres-wrapped
+            mkdir -p \(folder) && cd \(folder) && cp \(InstalledServer.folder)/postgres .postgres-wrapped
+            for path in ../lib ../share ../../../../share; do ln -s \(InstalledServer.folder)/$path $path; done
             printf '#!/bin/bash\\nexec -a "$0" %s/.postgres-wrapped "$@"\\n' \(folder) > postgres && chmod 755 postgres
             """
         let made = try await programs.run("/bin/sh", ["-c", script], by: soon())
@@ -29,7 +31,7 @@ import Testing
         await Postmaster.attach(dataDirectory: server.data, programs: server.programs, by: soon())?.pid
     }
 
-    @Test func `a server whose program has another name is found, and nobody starts beside it`() async throws {
+    @Test func `a server with a renamed binary is found, and no second server can start`() async throws {
         try await withServer { server in
             let programs = try await renamedPrograms(in: server.directory)
             let postmaster = try await Postmaster.start(server.launch(), binaries: programs)
@@ -37,8 +39,8 @@ import Testing
             #expect(ProcessTable.executable(of: postmaster.pid)?.fileName == ".postgres-wrapped")
             #expect(await attached(server) == postmaster.pid)
             #expect(
-                BinDirectoryLocator.directory(ofServerIn: FilePath(server.data))?.string == server.directory
-                    + "/programs")
+                BinDirectoryLocator.directory(ofServerIn: FilePath(server.data))?.string == programs.binDirectory.string
+            )
             let environment = Postmaster.environmentToIgnoreStalePID(in: FilePath(server.data), programName: "postgres")
             #expect(environment.isEmpty, "PostgreSQL would ignore the lock of a server that lives")
 

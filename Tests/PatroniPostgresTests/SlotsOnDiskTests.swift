@@ -46,7 +46,7 @@ import Testing
     }
 
     @Test(.enabled(if: installedVersion >= 170_000, "failover slots came with PostgreSQL 17"))
-    func `an old leader's failover slots make room for copies of the new one's`() async throws {
+    func `a former primary drops only the failover slots that the new primary also has`() async throws {
         func member(_ name: MemberName) throws -> TestMember {
             try TestMember(name) { $0.agentControlledParameters["wal_level"] = "logical" }
         }
@@ -69,7 +69,7 @@ import Testing
                     DesiredSlots(), ignored: IgnoredSlots(Cluster()), isPaused: false, mayCleanHorizons: true,
                     connection,
                     by: soon()
-                ).staleFailoverSlots
+                ).staleFailoverSlots.sorted()
             }
             #expect(try await leftovers() == ["both", "mine"])
             let dropped = try await SlotReconciler.dropStaleFailoverSlots(
