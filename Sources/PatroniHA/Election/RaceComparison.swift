@@ -252,11 +252,13 @@ enum RaceComparison {
 
     /// Whether the peer's WAL is ahead of this member's WAL. With synchronous replication, a newer timeline is ahead
     /// regardless of LSN, because a standby that missed the last failover might have a higher LSN from WAL that was
-    /// never acknowledged.
+    /// never acknowledged. After a DCS restore, the order must match that of `ahead-after-restore`, or two members could
+    /// each leave the election to the other.
     private static func isPeerAhead(_ peer: PeerStatus, _ situation: Situation) -> Bool {
         guard let position = peer.response?.position else { return false }
-        if usesSynchronousReplication(situation), let theirs = peer.response?.timeline, let own = situation.timeline,
-            theirs != own
+        let isAfterRestore = situation.observation.dcsRollback != nil && !situation.isStandbyCluster
+        if usesSynchronousReplication(situation) || isAfterRestore, let theirs = peer.response?.timeline,
+            let own = situation.timeline, theirs != own
         {
             return theirs > own
         }

@@ -68,6 +68,18 @@ extension Observation {
             fires: "leader-race/former-timeline",
             then: .settles(.olderTimeline(own: Timeline(1), recorded: Timeline(2)))),
         Row(
+            "an asynchronous replica leaves the election to a newer timeline with a lower LSN",
+            election.restored().settings { $0.synchronousMode = .off },
+            world: { $0.peers = [.standby("gamma", at: 50, timeline: 2)] }, fires: "leader-race/ahead-after-restore",
+            then: .settles(.peerIsAhead("gamma"))),
+        Row(
+            "the replica on that newer timeline is promoted",
+            election.server(.standby(at: 50, timeline: 2, streaming: false)).restored().settings {
+                $0.synchronousMode = .off
+            },
+            world: { $0.peers = [.standby("gamma", at: 100)] }, fires: "leader-race/healthiest",
+            doing: [.acquireLeaderLock, .rewriteKeysAfterDCSRestore], then: .settles(.rewritingKeysAfterDCSRestore)),
+        Row(
             "a member outside the restored /sync is ahead", election.restored().listing("alpha", "beta"),
             world: { $0.peers = [.standby("gamma", at: 200)] }, fires: "leader-race/ahead-after-restore",
             then: .settles(.peerIsAhead("gamma"))),
