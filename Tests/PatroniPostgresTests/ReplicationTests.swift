@@ -83,6 +83,13 @@ import Testing
         return RecoveryConfiguration.requiredChange(to: wanted, from: running, member.server, isFirstCheck: false)
     }
 
+    @Test func `the WAL receiver uses TCP keepalives`() async throws {
+        try await withReplicatingPair { _, standby in
+            let conninfo = try await standby.value("SELECT conninfo FROM pg_stat_wal_receiver")
+            #expect(conninfo?.contains("keepalives_idle=30 keepalives_interval=10 keepalives_count=6") == true)
+        }
+    }
+
     @Test func `an idle slot on a replica is moved to where its consumer is`() async throws {
         let (one, two) = (try TestMember("one"), try TestMember("two"))
         try await withMembers(one, two) {

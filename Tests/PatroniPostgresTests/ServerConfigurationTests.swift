@@ -87,7 +87,8 @@ extension LocalServer {
 
                 # recovery.conf
                 primary_conninfo = 'dbname=postgres user=replicator passfile=/tmp/pgpass0 host=10.0.0.2 port=5433 \
-                sslmode=prefer application_name=postgresql0 gssencmode=prefer channel_binding=prefer'
+                sslmode=prefer application_name=postgresql0 gssencmode=prefer channel_binding=prefer \
+                keepalives_count=6 keepalives_idle=30 keepalives_interval=10'
                 primary_slot_name = 'postgresql0'
                 recovery_target = ''
                 recovery_target_lsn = ''

@@ -174,7 +174,7 @@ package struct ReplicaCreation: Sendable {
         let configured = server.settings.replicaMethodSections["basebackup"].flatMap(CommandLineToolOption.read) ?? []
         let options = ToolOptions(configured, forbidden: ToolOptions.forbiddenForBaseBackup(version: server.version))
         for name in options.rejectedNames { logger.error("\(name) option for basebackup is not allowed") }
-        let source = "\(connection) \(ConnectionString.keepalivesForCopies.text)"
+        let source = "\(connection) \(ConnectionString.keepalives.text)"
         var arguments = ["--pgdata=\(server.files.dataDirectory)", "-X", "stream", "--dbname=\(source)"]
         for argument in options.arguments {
             if argument.hasPrefix("--compress"), !argument.hasPrefix("--compress=server") {

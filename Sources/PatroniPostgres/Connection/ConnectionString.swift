@@ -16,9 +16,9 @@ package struct ConnectionString: Sendable, Hashable, CustomStringConvertible, Ex
         set { parameters[name] = newValue }
     }
 
-    /// Ends a copy 90 s after the source's host has failed, instead of after the kernel's default of two hours. The
-    /// source's kernel responds to keepalives, so a slow server is not affected.
-    static let keepalivesForCopies: ConnectionString = [
+    /// Closes a connection 90 s after the server's host has failed, instead of after the kernel's default of two hours.
+    /// The server's kernel responds to keepalives, so a slow server is not affected.
+    static let keepalives: ConnectionString = [
         "keepalives_idle": "30", "keepalives_interval": "10", "keepalives_count": "6",
     ]
 

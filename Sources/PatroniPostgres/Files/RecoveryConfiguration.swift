@@ -143,9 +143,12 @@ enum RecoveryConfiguration {
     }
 
     /// Returns the value for `primary_conninfo`. It refers to the passfile, so that the password does not appear in the
-    /// configuration.
+    /// configuration. It enables short keepalives, because `wal_receiver_timeout` does not apply until streaming starts.
     static func primaryConninfo(to upstream: ConnectionString, for server: LocalServer) -> ConnectionString {
         var connection = upstream
+        for (keyword, value) in ConnectionString.keepalives.parameters where connection[keyword] == nil {
+            connection[keyword] = value
+        }
         if connection["password"] != nil { connection["passfile"] = server.settings.passfile.string }
         return connection
     }

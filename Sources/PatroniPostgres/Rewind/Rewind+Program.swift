@@ -54,7 +54,7 @@ extension Rewind {
         // pg_rewind might fail permanently.
         let restore = await prepareRestoreCommand(by: time.now + .seconds(60))
         let arguments = pgRewindArguments(
-            source: "\(text) \(ConnectionString.keepalivesForCopies.text)", restoreCommand: restore)
+            source: "\(text) \(ConnectionString.keepalives.text)", restoreCommand: restore)
         let marker = PartialRewindMarker(dataDirectory: server.files.dataDirectory)
         var fetched: Set<String> = []
         while true {
