@@ -185,9 +185,10 @@ import Testing
         #expect(ServerProcess(pid: 1, title: title).isClientBackend == isClient)
     }
 
-    /// The first two lists are what PostgreSQL 15 and 18 leave if a fast shutdown interrupts a crash restart.
+    /// The first three lists are what PostgreSQL 15, 18 and 19 leave if a fast shutdown interrupts a crash restart.
     @Test(arguments: [
         (["postgres: c: logger "], true), (["postgres: c: io worker 0", "postgres: io worker 1"], true),
+        (["postgres: c: syslogger ", "postgres: c: io worker 0"], true),
         (["/usr/lib/postgresql/15/bin/postgres"], true), (["postgres: c: startup recovering 0001"], false),
         (["postgres: c: alice shop [local] idle"], false),
     ])

@@ -19,7 +19,7 @@ struct ServerProcess: Sendable, Hashable {
 
     /// Whether the process stays until the checkpointer has exited, or has no title because it only rejects a client.
     fileprivate var isIrrelevantToShutdown: Bool {
-        title.trimmed.hasSuffix(": logger") || !title.contains("postgres: ")
+        [": logger", ": syslogger"].contains { title.trimmed.hasSuffix($0) } || !title.contains("postgres: ")
             || !isClientBackend && title.contains(": io worker ")
     }
 
