@@ -19,6 +19,9 @@ package struct WALFormat: Sendable, Hashable {
 
     var pageMagic: UInt16 { Self.majorVersionByPageMagic.first { $0.value == majorVersion }?.key ?? 0 }
 
+    /// `XLP_FIRST_IS_OVERWRITE_CONTRECORD` in a page header.
+    var overwrittenContinuationFlag: UInt16 { majorVersion < 19 ? 0x0008 : 0x0004 }
+
     /// Returns whether a page image with this flag byte is compressed.
     func isCompressed(_ imageFlags: UInt8) -> Bool { imageFlags & (majorVersion < 15 ? 0x02 : 0x1C) != 0 }
 

@@ -148,7 +148,7 @@ package struct WALReader {
         let rest = cursor.next(UInt32.self)
         return PageHeader(
             length: flags & 0x0002 != 0 ? 40 : 24, startsWithContinuation: flags & 0x0001 != 0, remainingLength: rest,
-            overwritesContinuation: flags & 0x0008 != 0)
+            overwritesContinuation: flags & format.overwrittenContinuationFlag != 0)
     }
 
     /// Reads `count` bytes, or returns nil if fewer are available. The range never crosses a page boundary.
