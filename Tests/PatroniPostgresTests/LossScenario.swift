@@ -76,7 +76,7 @@ struct LossScenario {
     init(seed: UInt64) {
         random = RandomSource(seed: seed)
         encoding = pick(["UTF8", "UTF8", "UTF8", "LATIN1", "WIN1252", "EUC_JP"])
-        database = "db\(seed) " + hostile(limit: 24)
+        database = InstalledServer.databaseName("db\(seed) " + hostile(limit: 24))
         isDisrupted = chance(25)
     }
 
@@ -128,7 +128,7 @@ struct LossScenario {
             "TimeZone = 'Asia/Kathmandu'", "DateStyle = 'SQL, DMY'", "IntervalStyle = sql_standard",
             "extra_float_digits = -3", "array_nulls = off", "xmloption = document", "backslash_quote = off",
             "standard_conforming_strings = off", "client_encoding = SQL_ASCII",
-        ].filter { _ in chance(30) }
+        ].filter { chance(30) && (InstalledServer.version < 19 || !$0.hasPrefix("standard_conforming_strings")) }
     }
 
     private mutating func table(_ prefix: String) -> [String] {
@@ -205,4 +205,9 @@ struct LossScenario {
         default: return isLost && isDisrupted ? pick(Self.disruptions).escaping(["@": name]) : "SELECT"
         }
     }
+}
+
+extension InstalledServer {
+    /// PostgreSQL 19 rejects line breaks in the name of a database.
+    static func databaseName(_ name: String) -> String { version < 19 ? name : name.filter { !$0.isNewline } }
 }

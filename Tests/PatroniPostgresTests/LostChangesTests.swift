@@ -37,8 +37,9 @@ import Testing
     }
 
     @Test func `arrays, ranges, network types and extreme dates are restored in a LATIN1 database`() async throws {
+        let database = InstalledServer.databaseName("host=x 'ü'\n\\q")
         try await expectExactReplay(
-            "logical", in: "host=x 'ü'\n\\q",
+            "logical", in: database,
             replicated: [
                 """
                 CREATE TYPE pair AS (a int, b text);
@@ -60,7 +61,7 @@ import Testing
                 #expect(replay.script.contains(text))
             }
             // The sequence is past the replayed rows.
-            try await replay.new.run(["INSERT INTO t DEFAULT VALUES"], in: "host=x 'ü'\n\\q")
+            try await replay.new.run(["INSERT INTO t DEFAULT VALUES"], in: database)
         }
     }
 
