@@ -257,10 +257,10 @@ enum RaceComparison {
     private static func isPeerAhead(_ peer: PeerStatus, _ situation: Situation) -> Bool {
         guard let position = peer.response?.position else { return false }
         let isAfterRestore = situation.observation.dcsRollback != nil && !situation.isStandbyCluster
-        if usesSynchronousReplication(situation) || isAfterRestore, let theirs = peer.response?.timeline,
-            let own = situation.timeline, theirs != own
+        if usesSynchronousReplication(situation) || isAfterRestore,
+            let isNewer = peer.hasNewerTimeline(than: situation.timeline)
         {
-            return theirs > own
+            return isNewer
         }
         return position > situation.ownLSN && !isSlightlyBehindWhileStreaming(situation, comparedTo: peer)
     }

@@ -217,8 +217,7 @@ enum RestoredDCSRules {
         if !response.isInRecovery { return true }
         // The replicas of a standby cluster keep receiving WAL, so their LSNs cannot be compared exactly.
         if situation.isStandbyCluster { return false }
-        if let theirs = response.timeline, let own = situation.timeline, theirs != own { return theirs > own }
-        return position > situation.ownLSN
+        return peer.hasNewerTimeline(than: situation.timeline) ?? (position > situation.ownLSN)
     }
 
     /// Whether this member is proven to have every commit that was acknowledged while `sync` was in effect. The leader
@@ -235,6 +234,12 @@ enum RestoredDCSRules {
 }
 
 extension PeerStatus {
+    /// Returns nil if the timelines are equal or one is unknown, in which case the LSNs determine the order.
+    func hasNewerTimeline(than own: Timeline?) -> Bool? {
+        guard let theirs = response?.timeline, let own, theirs != own else { return nil }
+        return theirs > own
+    }
+
     /// The reason to stay out of the election when this peer is ahead.
     var reasonToLetPeerWinElection: Reason {
         response?.isInRecovery == false ? .primaryStillAlive(name) : .peerIsAhead(name)
