@@ -109,10 +109,10 @@ final class Stage: Sendable {
         try await eventually("nothing is to do", within: .seconds(60)) {
             let said = try await pg2.control("top", with: cluster.lab.ours).output
             // Members that run Patroni report no checks.
-            let verdicts = ["No action needed.", "No problem was found, but pg1, pg2 and pg3 reported no checks …"]
-            if verdicts.contains(where: { HeadlineRow.agrees(said, with: "\($0) Failover candidates: pg2, pg3.") }) {
-                return true
-            }
+            let verdict =
+                leader.implementation.name == cluster.lab.ours.name
+                ? "No action needed." : "No problem was found, but pg1, pg2 and pg3 reported no checks …"
+            if HeadlineRow.agrees(said, with: "\(verdict) Failover candidates: pg2, pg3.") { return true }
             throw Missing(what: "health: \(said)")
         }
     }
