@@ -75,6 +75,28 @@ import Testing
         }
     }
 
+    @Test(arguments: [false, true])
+    func `a replica creation method removes the marker only if it replaces the data`(replacesData: Bool) async throws {
+        let member = try TestMember("one") { settings in
+            let command = replacesData ? "\(settings.binDirectory)/pg_resetwal \(settings.dataDirectory)" : "/bin/true"
+            settings.replicaCreationMethods = ["custom"]
+            settings.replicaMethodSections = [
+                "custom": ["command": .string(command), "keep_data": true, "no_leader": true, "no_params": true]
+            ]
+        }
+        try await withMembers(member) {
+            try await member.bootstrap()
+            try await member.stop()
+            try await interruptRewind(of: member)
+            try await member.database().server.bootstrapper.clone(from: nil)
+            if replacesData {
+                #expect(!FileReading.exists(member.server.files.dataDirectory.appendingSuffix(".rewinding")))
+            } else {
+                await #expect(throws: PartialRewindMarker.startFailure) { try await marker(of: member).allowStart() }
+            }
+        }
+    }
+
     @Test func `the same timeline can complete an interrupted rewind`() async throws {
         try await withDivergedPair { old, new in
             try await interruptRewind(of: old)

@@ -70,9 +70,10 @@ struct Bootstrapper {
             // being cloned apparently no longer exists.
             await setAsideFailedBootstrap()
         }
-        let isRecovered = try await runBootstrapMethod(
-            Bootstrap(server: try await instance.server(), settings: settings, binaries: instance.binaries))
-        await instance.adoptNewDataDirectory()
+        let isRecovered = try await instance.adoptDataDirectory { () async throws(JobFailure) in
+            try await runBootstrapMethod(
+                Bootstrap(server: try await instance.server(), settings: settings, binaries: instance.binaries))
+        }
         let server = try await instance.server()
         let bootstrap = Bootstrap(
             server: server, settings: settings, binaries: instance.binaries, hasMethodCompletedRecovery: isRecovered)
@@ -190,16 +191,17 @@ struct Bootstrapper {
         var creation = ReplicaCreation(server, relaying, in: instance.cluster.standbyCluster, logger: log, time: time)
         creation.progress = progress
         progress.end(.fetchWAL)
-        var isRestored = false
-        if let source { isRestored = try await rebuilder.restoreBackup(for: server, source: ServerAddress(source)) }
-        do throws(ReplicaCreationError) {
-            if isRestored { try await creation.prepareNewDataDirectory() } else { _ = try await copy(creation) }
-        } catch { throw JobFailure(error.description) }
-        do throws(PostmasterError) {
-            try await ScriptStartedServer.find(in: instance.settings.dataDirectory, binaries: instance.binaries)?
-                .shutDown()
-        } catch { throw JobFailure(error.description) }
-        await instance.adoptNewDataDirectory()
+        try await instance.adoptDataDirectory { () async throws(JobFailure) in
+            var isRestored = false
+            if let source { isRestored = try await rebuilder.restoreBackup(for: server, source: ServerAddress(source)) }
+            do throws(ReplicaCreationError) {
+                if isRestored { try await creation.prepareNewDataDirectory() } else { _ = try await copy(creation) }
+            } catch { throw JobFailure(error.description) }
+            do throws(PostmasterError) {
+                try await ScriptStartedServer.find(in: instance.settings.dataDirectory, binaries: instance.binaries)?
+                    .shutDown()
+            } catch { throw JobFailure(error.description) }
+        }
         writer.forgetWrittenRecoverySettings()
         try await discardRecoveryTarget()
         let directory = instance.settings.dataDirectory

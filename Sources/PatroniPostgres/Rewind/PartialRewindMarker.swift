@@ -41,6 +41,15 @@ struct PartialRewindMarker: Sendable {
         await offPool { remove() }
     }
 
+    /// Removes the marker if `create` succeeds and has changed the control file. A method with `keep_data` can succeed
+    /// without replacing any file.
+    func remove<Value>(ifReplacedBy create: () async throws(JobFailure) -> Value) async throws(JobFailure) -> Value {
+        let previous = await offPool { try? readControlFile() }
+        let result = try await create()
+        await offPool { if let control = try? readControlFile(), control != previous { remove() } }
+        return result
+    }
+
     /// Sets the marker while `rewind` runs, and keeps it if pg_rewind has stopped after it could have changed a file.
     ///
     /// Only the same source timeline can complete a partial rewind. pg_rewind copies the blocks that the two WALs
@@ -94,9 +103,9 @@ struct PartialRewindMarker: Sendable {
     /// `backup_label`. pg_rewind can have truncated `PG_VERSION`.
     private func mightBeCopyFromSource(_ control: [UInt8]) -> Bool {
         let (stateOffset, inProduction) = (16, UInt8(6))
-        return DataDirectoryVersion.read(dataDirectory) ?? 13 < 14
+        return (DataDirectoryVersion.read(dataDirectory) ?? 13) < 14
             && control.dropFirst(stateOffset).first == inProduction
-            && !FileReading.exists(dataDirectory.appending("backup_label"))
+            && !UnconfirmedCloneMarker.hasBackupLabel(in: dataDirectory)
     }
 
     private func readControlFile() throws(FileError) -> [UInt8] {
@@ -112,8 +121,7 @@ struct PartialRewindMarker: Sendable {
         if errors.count == paths.count, let first = errors.first { throw first }
     }
 
-    /// This call blocks.
-    func remove() {
+    private func remove() {
         for path in paths { try? FileTree.remove(path) }
     }
 }

@@ -117,13 +117,17 @@ package final class LocalInstance {
         version = major * 10000
     }
 
-    /// Adapts to data that a clone or a bootstrap has created. The binaries apply until the configuration is reloaded.
-    func adoptNewDataDirectory() async {
+    /// Runs a clone or a bootstrap, and adapts to its data. The binaries apply until the configuration is reloaded.
+    func adoptDataDirectory<Value>(createdBy create: () async throws(JobFailure) -> Value)
+        async throws(JobFailure) -> Value
+    {
+        let data = settings.dataDirectory
+        let result = try await PartialRewindMarker(dataDirectory: data).remove(ifReplacedBy: create)
         invalidateVersion()
-        let (current, data) = (binaries.binDirectory, settings.dataDirectory)
-        await offPool { PartialRewindMarker(dataDirectory: data).remove() }
-        guard settings.matchesDataVersion else { return }
+        guard settings.matchesDataVersion else { return result }
+        let current = binaries.binDirectory
         binaries.binDirectory = await offPool { DataDirectoryVersion.binDirectory(like: current, for: data) } ?? current
+        return result
     }
 
     /// Discards the cached PostgreSQL version. Call this method after the data directory has been created, replaced or
