@@ -40,7 +40,7 @@ extension APIHandler {
     func metrics(_ request: ServerRequest) async -> ServerResponse {
         let rendered = await renderedStatus(for: request)
         let isPrimary = ServerSummary(rendered.snapshot, now: time.now).role == .primary
-        // Every member could assess the cluster. One is enough, and a replica's assessment would run a test write.
+        // Every member could assess the cluster, but one is enough.
         let assessesCluster = rendered.snapshot.isLeader(at: time.now) || rendered.snapshot.cluster?.leader == nil
         async let problems = assessesCluster ? problemMonitor.problems(within: .milliseconds(500)) : nil
         async let health = backend.checkHealth()
@@ -70,7 +70,8 @@ extension APIHandler {
     }
 
     func problemsPage(_ request: ServerRequest) async -> ServerResponse {
-        .json(200, ["problems": .array(await problemMonitor.problems().map(\.json))])
+        let kind: WriteProbeKind = publishedStatus.current.isLeader(at: time.now) ? .readOnlyCheck : .commit
+        return .json(200, ["problems": .array(await problemMonitor.problems(probing: kind).map(\.json))])
     }
 
     func reportPage(_ request: ServerRequest) async throws(APIError) -> ServerResponse {

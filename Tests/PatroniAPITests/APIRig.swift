@@ -24,6 +24,7 @@ final class NotingBackend: APIBackend {
         var firstOutcomes: [WriteOutcome] = []
         var peers: [PeerStatus] = []
         var whyResponses: [MemberName: JSON] = [:]
+        var fetchedPaths: Set<String> = []
         var restart = RestartOutcome.restarted
         var scheduled = true
         var reinitializeRefusal: ReinitRefusal?
@@ -115,7 +116,8 @@ final class NotingBackend: APIBackend {
     func lostTransactions() async -> [LostChanges] { notes.withLock { $0.lost } }
 
     func fetchJSON(_ path: String, from member: Member) async -> JSON? {
-        notes.withLock { $0.whyResponses[member.name] }
+        change { $0.fetchedPaths.insert(path) }
+        return notes.withLock { $0.whyResponses[member.name] }
     }
     func probeWrite(_ kind: WriteProbeKind) async -> WriteReport? {
         if kind == .commit { note("write") } else { change { $0.looks += 1 } }

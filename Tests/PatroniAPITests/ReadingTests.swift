@@ -9,6 +9,7 @@ import PatroniHTTP
 import PatroniPorts
 import PatroniSupport
 import Synchronization
+import TestSupport
 import Testing
 
 @Suite("REST API: reading") struct ReadingTests {
@@ -64,6 +65,18 @@ import Testing
             let page = try await rig.send(.get, "/metrics")
             #expect(!page.text.contains("patroni_writes_blocked"))
             #expect(rig.backend.notes.withLock { $0.looks } == 0)
+        }
+    }
+
+    @Test func `during a DCS outage, the metrics of a replica request no test write from the leader`() async throws {
+        try await withAPI(.replica { ($0.lastClusterWithLeader, $0.cluster) = (threeMembers(), nil) }) { rig in
+            try await eventually("the metrics include the assessment") {
+                try await rig.send(.get, "/metrics").text.contains("\npatroni_problem{")
+            }
+            #expect(rig.backend.notes.withLock { $0.fetchedPaths } == ["patroni", "why"])
+
+            _ = try await rig.send(.get, "/problems")
+            #expect(rig.backend.notes.withLock { $0.fetchedPaths } == ["patroni", "why", "writes"])
         }
     }
 

@@ -19,8 +19,8 @@ actor ProblemMonitor {
     private let backups: (any BackupControl)?
     private let time: any TimeSource
     private var absentMembers = AbsentMemberTracker()
-    private var lastResult: (at: Moment, problems: [ClusterProblem])?
-    private var runningAssessment: Task<[ClusterProblem], Never>?
+    private var lastResults: [WriteProbeKind: (at: Moment, problems: [ClusterProblem])] = [:]
+    private var runningAssessments: [WriteProbeKind: Task<[ClusterProblem], Never>] = [:]
 
     init(
         _ status: StatusHolder, _ liveStatus: LiveStatusCache, _ writeProbeCache: WriteProbeCache,
@@ -30,22 +30,23 @@ actor ProblemMonitor {
         (self.backend, self.backups, self.time) = (backend, backups, time)
     }
 
-    func problems() async -> [ClusterProblem] {
-        if let lastResult, time.now - lastResult.at < Self.lifetime { return lastResult.problems }
-        if let runningAssessment { return await runningAssessment.value }
-        let task = Task { await Assessment(facts(requestsTestWrite: true)).problems }
-        runningAssessment = task
+    /// With `.commit`, a member other than the leader requests a test write from the leader.
+    func problems(probing kind: WriteProbeKind) async -> [ClusterProblem] {
+        if let last = lastResults[kind], time.now - last.at < Self.lifetime { return last.problems }
+        if let task = runningAssessments[kind] { return await task.value }
+        let task = Task { await Assessment(facts(requestsTestWrite: kind == .commit)).problems }
+        runningAssessments[kind] = task
         let problems = await task.value
-        (lastResult, runningAssessment) = ((time.now, problems), nil)
+        (lastResults[kind], runningAssessments[kind]) = ((time.now, problems), nil)
         return problems
     }
 
-    /// Returns the previous result if the members are slow to respond, or nil if there is no recent one.
+    /// Generates no WAL. Returns the previous result if the members are slow to respond, or nil if there is no recent one.
     func problems(within limit: Duration) async -> [ClusterProblem]? {
         let pending = PendingValue<[ClusterProblem]>()
-        Task { pending.resolve(await problems()) }
+        Task { pending.resolve(await problems(probing: .readOnlyCheck)) }
         if let problems = await pending.value(by: time.now + limit, time: time) { return problems }
-        return lastResult.flatMap { time.now - $0.at < Self.fallbackLifetime ? $0.problems : nil }
+        return lastResults[.readOnlyCheck].flatMap { time.now - $0.at < Self.fallbackLifetime ? $0.problems : nil }
     }
 
     /// Generates no WAL, so that it can run periodically. A replica therefore does not detect that writes fail.
