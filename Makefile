@@ -4,7 +4,7 @@
 
 SWIFT ?= swift
 # Only editors need the index store. Every build must use the same flags, because a change recompiles everything.
-BUILD = $(SWIFT) build --disable-index-store $(BUILD_FLAGS)
+SWIFT_BUILD = $(SWIFT) build --disable-index-store $(BUILD_FLAGS)
 # Because of Tests/XCTMain.swift, SwiftPM would run no test and succeed without these flags.
 TEST = $(SWIFT) test --skip-build --disable-xctest --enable-swift-testing
 RUN_TESTS = scripts/check-leftovers scripts/side-by-side
@@ -26,8 +26,8 @@ install-dependencies: ## install the missing Debian packages (needs root or sudo
 	@scripts/install-dependencies
 
 build: ## debug build of patroni and patronictl
-	$(BUILD) --product patroni
-	$(BUILD) --product patronictl
+	$(SWIFT_BUILD) --product patroni
+	$(SWIFT_BUILD) --product patronictl
 
 # The project's modules are always recompiled. After a change to a stored property, an incremental optimized build can link object
 # files with different layouts. Removing the build plan makes SwiftPM create the directories again.
@@ -73,7 +73,7 @@ test-machines: release ## test init, join, leave and node failures on clean Debi
 	scripts/test-machines
 
 build-tests: ## debug build of everything
-	$(BUILD) --build-tests
+	$(SWIFT_BUILD) --build-tests
 
 # The tests of patronictl do not share a process with the simulator's, which keep all threads busy and can make the embedded store
 # time out.
