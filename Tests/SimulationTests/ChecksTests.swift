@@ -120,6 +120,23 @@ import Testing
         #expect(world.violation?.invariant == .maintenanceModeRespected)
     }
 
+    @Test(arguments: [false, true])
+    func `18: a leader steps down for a replica on an older timeline`(isOutdated: Bool) throws {
+        let world = world()
+        _ = try replicate(world)
+        var cluster = Cluster()
+        let row = TimelineHistory.Row(timeline: Timeline(1), switchpoint: LSN(1), reason: "")
+        cluster.history = TimelineHistory(rows: isOutdated ? [row] : [])
+        let observation = Observation(
+            now: world.now, wallTime: WallTime(secondsSince1970: 0), me: "alpha", settings: ClusterSettings(),
+            dcs: .cluster(cluster), dataDirectory: .empty, server: .stopped)
+        let verdict = RuleVerdict(
+            decision: .act(.startJob(.demote(.immediate)), because: .stoppedToFailOver), ruleName: "a/b")
+        DecisionInvariants.check(
+            world, SimulatedAgentProcess(number: 0, memberIndex: 0), verdict, DecisionCycle(observation, RuleState()))
+        #expect(world.violation?.invariant == (isOutdated ? .failoverHasCandidate : nil))
+    }
+
     @Test("6: a sync key that contradicts itself, a history out of order, another identity")
     func keys() throws {
         let first = world()

@@ -87,7 +87,7 @@ extension Situation {
             return tags.isEligibleForPromotion ? .primaryWithoutLock : .taggedNoFailover
         }
         if let obstacle = promotionObstacleKnownWithoutQuery(for: member.name, tags: tags)
-            ?? promotionObstacle(for: peer)
+            ?? promotionEligibility.electionObstacle(for: peer)
         {
             return obstacle
         }
@@ -122,7 +122,7 @@ extension Situation {
             other.name == peer.name
                 ? nil : other.response.flatMap { response in competingCandidate(named: other.name, response: response) }
         }
-        if isEligibleForPromotion, let runningServer {
+        if isEligibleForPromotion, !promotionEligibility.isOutdated(timeline), let runningServer {
             rivals.append((me, runningServer.position, observation.tags.failoverPriority, observation.site))
         }
         if let ahead = rivals.filter({ $0.position > position }).max(by: { $0.position < $1.position }) {
@@ -144,9 +144,9 @@ extension Situation {
 
     private func competingCandidate(named name: MemberName, response: PeerResponse) -> CompetingCandidate? {
         let tags = cluster?.member(name)?.tags ?? response.tags
-        guard tags.isEligibleForPromotion, !response.hasWatchdogFailed, let position = response.position else {
-            return nil
-        }
+        guard tags.isEligibleForPromotion, !response.hasWatchdogFailed, let position = response.position,
+            !promotionEligibility.isOutdated(response.timeline)
+        else { return nil }
         return (name, position, tags.failoverPriority, response.site)
     }
 }

@@ -71,6 +71,21 @@ package struct PromotionEligibility: Sendable, Hashable {
         return timelineObstacle(for: peer.response?.timeline)
     }
 
+    /// Returns why the member would not win an election now, or nil. Unlike the candidate of a switchover, it cannot
+    /// catch up from a primary, so an older timeline is an obstacle regardless of `check_timeline`.
+    func electionObstacle(for peer: PeerStatus) -> PromotionObstacle? {
+        if let obstacle = promotionObstacle(for: peer) { return obstacle }
+        guard isOutdated(peer.response?.timeline), !isLeaderInSyncKey(peer.name), !isManualFailover(to: peer.name)
+        else { return nil }
+        return peer.response?.timeline.map(PromotionObstacle.olderTimeline)
+    }
+
+    /// Whether `timeline` is known to be older than the one that the last leader recorded in the DCS.
+    func isOutdated(_ timeline: Timeline?) -> Bool {
+        guard let timeline, let recorded = cluster?.timeline, !settings.isStandbyCluster else { return false }
+        return timeline < recorded
+    }
+
     /// If `check_timeline` is on, returns an obstacle for a member whose timeline is unknown or older than the timeline
     /// that the last leader recorded in the DCS. A timeline that a restore has replaced is always an obstacle.
     func timelineObstacle(for timeline: Timeline?) -> PromotionObstacle? {

@@ -176,11 +176,7 @@ enum RaceComparison {
             }
             // A member on an older timeline does not compete, regardless of its LSN, because its WAL is not part of the
             // cluster's history.
-            if response.isInRecovery, let recorded = situation.cluster?.timeline, !situation.settings.isStandbyCluster,
-                let theirs = response.timeline, theirs < recorded
-            {
-                return false
-            }
+            if response.isInRecovery, situation.promotionEligibility.isOutdated(response.timeline) { return false }
             if usesSynchronousReplication(situation), let sync = situation.cluster?.sync, !sync.contains(peer.name) {
                 if situation.settings.synchronousMode == .on { return false }
                 // If `/sync` names this member as the leader, ignore replicas that `/sync` does not list. This member

@@ -157,7 +157,10 @@ extension Situation {
     /// queried yet, returns a decision to query them.
     func decideIfFailoverIsPossible(_ decision: @autoclosure () -> Decision?) -> Decision? {
         guard let peers = facts.peers else { return otherMembers.isEmpty ? nil : .fetch(.statusOfPeers) }
-        return peers.contains { canBecomeNextLeader($0.name) && promotionObstacle(for: $0) == nil } ? decision() : nil
+        let hasCandidate = peers.contains {
+            canBecomeNextLeader($0.name) && promotionEligibility.electionObstacle(for: $0) == nil
+        }
+        return hasCandidate ? decision() : nil
     }
 
     /// Whether the member can become the next leader. With synchronous replication, only a synchronous standby can

@@ -11,8 +11,27 @@ enum DecisionInvariants {
         if case .act(.takeOverInSealedFailover, _) = verdict.decision {
             checkBoundedLoss(world, agentProcess, cycle.observation)
         }
+        if case .act(_, let reason) = verdict.decision,
+            [.stoppedToFailOver, .stoppedUnresponsivePrimary].contains(reason)
+        {
+            checkSuccessorTimeline(world, agentProcess, cycle.observation)
+        }
         checkMaintenanceMode(world, verdict, cycle)
         world.invariantChecker.switchoverCheck.recordDecision(verdict.decision, of: agentProcess, world)
+    }
+
+    /// Invariant 18: a leader does not step down for a failover if every other member is on an older timeline.
+    private static func checkSuccessorTimeline(
+        _ world: SimulationWorld, _ agentProcess: SimulatedAgentProcess, _ seen: Observation
+    ) {
+        guard case .cluster(let cluster) = seen.dcs, let recorded = cluster.timeline, cluster.failover == nil,
+            !seen.settings.isStandbyCluster
+        else { return }
+        let timelines = world.members.filter { $0.index != agentProcess.memberIndex }
+            .compactMap { world.postgresServers[ServerID($0.index)].files?.wal.timeline }
+        guard let newest = timelines.max(), newest < recorded else { return }
+        world.recordViolation(
+            .failoverHasCandidate, "\(seen.me) steps down, but no other member has reached timeline \(recorded)")
     }
 
     /// Invariant 10: if an asynchronous replica takes over before the leader lock expires, its lag is within

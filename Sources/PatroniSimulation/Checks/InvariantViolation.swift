@@ -19,6 +19,7 @@ enum Invariant: Int, CaseIterable {
     case replacedDataNeverLeads
     case endedOperationNeverCommits
     case operationsEnd
+    case failoverHasCandidate
 }
 
 struct InvariantViolation {

@@ -121,6 +121,17 @@ import Testing
         #expect(found["gamma"] == .unknownTimeline)
     }
 
+    @Test func `a peer on an older timeline is not eligible, even without check_timeline`() throws {
+        let found = try #require(report(.standby.unlocked.history(3), [dead, .standby("gamma", timeline: 2)]))
+        #expect(found["gamma"] == .olderTimeline(Timeline(2)))
+    }
+
+    @Test func `a higher LSN on an older timeline is not reported as ahead`() throws {
+        let peers: [PeerStatus] = [.standby("alpha", at: 200, timeline: 2), .standby("gamma", at: 99, timeline: 3)]
+        let found = try #require(report(.standby.unlocked.history(3), peers))
+        #expect(found.candidates.contains(ElectionReport.Candidate("gamma", nil)))
+    }
+
     @Test func `somebody still is a primary, or has no working watchdog`() throws {
         let found = try #require(
             report(.standby.unlocked, [.primary("alpha"), .standby("gamma").with { $0.hasWatchdogFailed = true }]))

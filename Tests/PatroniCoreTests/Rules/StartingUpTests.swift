@@ -29,6 +29,14 @@ import Testing
             world: { $0.peers = [.silent("beta"), .silent("gamma")] },
             fires: "starting-up/nobody-else", then: .settles(.startTimedOutWithoutFailoverCandidate)),
         Row(
+            "the start continues if the only replica is on an older timeline", leader.history(2), memory: since(300),
+            world: { $0.peers = [.silent("beta"), .standby("gamma", timeline: 1)] },
+            fires: "starting-up/nobody-else", then: .settles(.startTimedOutWithoutFailoverCandidate)),
+        Row(
+            "the leader steps down for a replica on the current timeline", leader.history(2), memory: since(300),
+            world: { $0.peers = [.silent("beta"), .standby("gamma", timeline: 2)] },
+            fires: "starting-up/give-way", then: .begins(.demote(.immediate))),
+        Row(
             "somebody else leads: it must not come up as a primary", leader.ledBy("beta"), memory: since(5),
             fires: "starting-up/primary-without-key", then: .begins(.demote(.immediateWithoutLock))),
         Row(
@@ -86,6 +94,10 @@ import Testing
         Row(
             "silent for half a ttl, and somebody can take over", leader, memory: silentFor(15),
             fires: "not-answering/give-way", then: .begins(.demote(.immediate))),
+        Row(
+            "the primary is not killed if the only replica is on an older timeline", leader.history(2),
+            memory: silentFor(15), world: { $0.peers = [.silent("beta"), .standby("gamma", timeline: 1)] },
+            fires: "not-answering/wait", then: .settles(.serverUnresponsive("no answer in 2 s"))),
         Row(
             "the status query fails, but WAL is being written", leader, memory: silentFor(100),
             world: { $0.liveness = .seen(.walWritten, at: .start - .seconds(14)) }, fires: "not-answering/wait",
