@@ -85,7 +85,12 @@ import Testing
             #expect(try await live.rows(at: fifth) == [1, 2, 5])
             #expect(try await live.rows(at: whileStaged) == [1, 2, 3, 4])
             #expect(try await live.plan(first).timeline == Timeline(2))
-            #expect(try await live.plan(third).timeline == Timeline(2))
+            let bounded = try await live.recovery()
+                .plan(to: third, newestLiveTimeline: Timeline(5), primary: live.connection)
+            #expect(bounded.timeline == Timeline(2))
+            let limited = try await live.recovery()
+                .plan(to: fifth, newestLiveTimeline: Timeline(2), primary: live.connection)
+            #expect(limited.timeline == Timeline(2))
         }
     }
 

@@ -35,10 +35,12 @@ extension Recovery {
     ///
     /// - Parameters:
     ///   - timeline: The timeline to follow. The default for a time is the branch that the cluster was on at that time.
+    ///   - newestLiveTimeline: An upper bound for the timeline that the cluster was on at the target time.
     ///   - backup: The label of the only backup to use.
     ///   - primary: A superuser connection to the cluster's primary, which then archives its latest WAL first.
     package func plan(
-        to target: RestoreTarget, timeline: Timeline? = nil, backup: String? = nil, primary: ConnectionString?
+        to target: RestoreTarget, timeline: Timeline? = nil, newestLiveTimeline: Timeline? = nil, backup: String? = nil,
+        primary: ConnectionString?
     )
         async throws(BackupError) -> RecoveryPlan
     {
@@ -49,7 +51,8 @@ extension Recovery {
             for source in try await repository.repositories() {
                 do throws(BackupError) {
                     return try await plan(
-                        to: target, timeline: timeline, backup: backup, from: source, primary: primary)
+                        to: target, timeline: timeline, newestLiveTimeline: newestLiveTimeline, backup: backup,
+                        from: source, primary: primary)
                 } catch { errors.append(error.attributed(to: source)) }
             }
             throw BackupError(errors.map(\.message).joined(separator: "; "), hint: errors.first?.hint)
@@ -59,8 +62,8 @@ extension Recovery {
     }
 
     private func plan(
-        to target: RestoreTarget, timeline: Timeline?, backup label: String?, from source: PgBackRest,
-        primary: ConnectionString?
+        to target: RestoreTarget, timeline: Timeline?, newestLiveTimeline: Timeline?, backup label: String?,
+        from source: PgBackRest, primary: ConnectionString?
     ) async throws(BackupError) -> RecoveryPlan {
         let info = try await source.info()
         let database = try Self.database(for: target, backup: label, in: info, stanza: source.stanza)
@@ -92,7 +95,7 @@ extension Recovery {
             let backups = info.backups(of: database).filter { $0.label == label ?? $0.label }
             var planner = try await planner(
                 for: source, database, backups: backups, newestTimeline: flush?.segment.timeline)
-            plan = try await planner.plan(to: target, timeline: timeline)
+            plan = try await planner.plan(to: target, timeline: timeline, newestLiveTimeline: newestLiveTimeline)
         } catch {
             var error = error
             if let only = info.backups.first(where: { $0.label == label }) {

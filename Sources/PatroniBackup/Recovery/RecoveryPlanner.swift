@@ -42,10 +42,13 @@ struct RecoveryPlanner {
         segmentSize = try await self.scanner.header(of: sample).segmentSize
     }
 
-    /// `timeline` overrides the choice of the timeline.
-    mutating func plan(to target: RestoreTarget, timeline: Timeline?) async throws(BackupError) -> RecoveryPlan {
+    /// `timeline` overrides the choice of the timeline, and `newestLiveTimeline` limits it for a time.
+    mutating func plan(to target: RestoreTarget, timeline: Timeline?, newestLiveTimeline: Timeline?)
+        async throws(BackupError) -> RecoveryPlan
+    {
         switch target {
-        case .time(let time): return try await plan(to: time, timeline: timeline)
+        case .time(let time):
+            return try await plan(to: time, timeline: timeline, newestLiveTimeline: newestLiveTimeline)
         case .lsn(let lsn):
             return try await plan(to: target, before: lsn, along: try lineage(of: timeline ?? tree.timelines.last))
         case .name(let name):
@@ -95,8 +98,11 @@ struct RecoveryPlanner {
 
     /// Follows the failovers that continue a timeline. It stays on a timeline with commits that a failover has lost if
     /// the operator has specified it, or if the next timeline has no commit until `time`.
-    private mutating func plan(to time: ScheduledTime, timeline: Timeline?) async throws(BackupError) -> RecoveryPlan {
-        let start = if let timeline { timeline } else { try await self.timeline(at: time.time) }
+    private mutating func plan(to time: ScheduledTime, timeline: Timeline?, newestLiveTimeline: Timeline?)
+        async throws(BackupError) -> RecoveryPlan
+    {
+        let start =
+            if let timeline { timeline } else { try await self.timeline(at: time.time, notAfter: newestLiveTimeline) }
         let tip = try lineage(of: tree.tip(from: start) ?? start)
         if let fork = tip.history.rows.first(where: { $0.timeline == timeline }),
             try await hasDiscardedCommit(after: fork, until: time.time)
@@ -240,10 +246,10 @@ struct RecoveryPlanner {
     }
 
     /// Returns a timeline of the branch that the cluster was on at `time`.
-    private mutating func timeline(at time: WallTime) async throws(BackupError) -> Timeline {
+    private mutating func timeline(at time: WallTime, notAfter limit: Timeline?) async throws(BackupError) -> Timeline {
         let periods = tree.periods
         for period in periods.dropFirst().reversed() {
-            if let first = period.first, try await hasBegun(period, at: time) { return first }
+            if let first = period.first, first <= limit ?? first, try await hasBegun(period, at: time) { return first }
         }
         return periods.first?.first ?? Timeline(1)
     }

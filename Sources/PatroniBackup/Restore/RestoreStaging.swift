@@ -27,7 +27,9 @@ struct RestoreStaging: Sendable {
     private func planRecovery(to target: RestoreTarget) async throws(BackupError) -> RecoveryPlan {
         try await requireArchiving()
         return try await recovery(in: layout.newClusterStagingDirectory)
-            .plan(to: target, timeline: plan.timelineOfTarget, backup: plan.request.backup, primary: primary)
+            .plan(
+                to: target, timeline: plan.timelineOfTarget, newestLiveTimeline: plan.newestTimelineAtTarget,
+                backup: plan.request.backup, primary: primary)
     }
 
     private func isRepositoryReadable() async -> Bool {

@@ -154,9 +154,19 @@ package struct ClusterRestore: ReplacementPlan, Codable {
 
     /// A timeline of the branch that contains the target, or nil if the plan does not determine one. A time refers to the
     /// branch that the cluster was on at that time.
+    ///
+    /// Before the first recorded switch, only the archive determines the branch. Earlier switches are missing if there
+    /// were more than `maximumSwitches`, or if the DCS was re-created.
     package var timelineOfTarget: Timeline? {
         guard request.timeline == nil, case .time(let time)? = request.target else { return request.timeline }
-        return switches.first { time.time < $0.time }?.previousTimeline ?? switches.last?.timeline
+        guard let first = switches.first, first.time <= time.time else { return nil }
+        return newestTimelineAtTarget ?? switches.last?.timeline
+    }
+
+    /// The timeline that the first switch after the target time has replaced. No later timeline was live at that time.
+    package var newestTimelineAtTarget: Timeline? {
+        guard case .time(let time)? = request.target else { return nil }
+        return switches.first { time.time < $0.time }?.previousTimeline
     }
 
     // MARK: Transitions

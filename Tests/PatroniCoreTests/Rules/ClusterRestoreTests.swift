@@ -153,11 +153,14 @@ extension Observation {
         #expect(eligibility.promotionObstacle(for: .standby("gamma", timeline: 3)) == nil)
     }
 
-    @Test(arguments: [(-1, 1), (1, 3)] as [(Int, UInt32)])
-    func `a time refers to the branch that the cluster was on`(seconds: Int, timeline: UInt32) {
+    @Test(arguments: [(-1, nil, 1), (1, 3, nil)] as [(Int, UInt32?, UInt32?)])
+    func `the recorded switches determine the branch only after the first one`(
+        seconds: Int, timeline: UInt32?, newest: UInt32?
+    ) {
         let request = RestoreRequest(to: .time(ScheduledTime(.noon + .seconds(seconds), utcOffsetSeconds: 0)))
         let plan = ClusterRestore(request, of: .ours, at: .noon, after: .committed(.done))
-        #expect(plan.timelineOfTarget == Timeline(timeline))
+        #expect(plan.timelineOfTarget?.rawValue == timeline)
+        #expect(plan.newestTimelineAtTarget?.rawValue == newest)
         #expect(ClusterRestore(request, of: .ours, at: .noon, after: nil).timelineOfTarget == nil)
     }
 
