@@ -85,6 +85,7 @@ import Testing
             #expect(try await live.rows(at: fifth) == [1, 2, 5])
             #expect(try await live.rows(at: whileStaged) == [1, 2, 3, 4])
             #expect(try await live.plan(first).timeline == Timeline(2))
+            #expect(try await live.plan(third).timeline == Timeline(2))
             let bounded = try await live.recovery()
                 .plan(to: third, newestLiveTimeline: Timeline(5), primary: live.connection)
             #expect(bounded.timeline == Timeline(2))
