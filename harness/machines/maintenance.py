@@ -185,7 +185,7 @@ def mixed(site):
     witness.run('dpkg -i /mnt/patroni-swift.deb')
     until(lambda: witness.run(f'! test -e {CA_KEY}'), 120)
     witness.run('systemctl restart patroni-etcd')
-    shows(pg2, f'{CONTROL} why', 'No action needed')
+    shows(pg2, f'{CONTROL} why', 'No problem was found, but pg1 reported no checks')
 
     say('the earlier version issues certificates that are not valid yet, and the upgrade replaces them')
     verify = f'openssl verify -CAfile /etc/patroni/tls/ca.crt {MEMBER} /etc/patroni-etcd/etcd.pem'
