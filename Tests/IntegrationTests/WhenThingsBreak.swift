@@ -172,12 +172,18 @@ extension IntegrationTests {
 
         /// PostgreSQL reads the last segment from the archive before it becomes a primary, and ends when it is too short.
         @Test(.enabled(if: InstalledServer.version >= 14, "older servers need a restart for a new restore_command"))
-        func `half a segment in the archive keeps nobody from leading`() async throws {
+        func `a truncated segment in the archive does not prevent a promotion`() async throws {
             var options = ClusterOptions()
             options.postgres = ["recovery_conf: {restore_command: 'cp ../../archive/%f %p'}"]
             let ours = try await Lab.shared.value.ours
             try await TestCluster.with(.embedded, members: [ours, ours], options: options) { cluster in
                 let (old, archive) = (try await cluster.waitForLeader(), "\(cluster.folder)/archive")
+                // A base backup ends at a segment boundary. The replica's last record must be in the truncated segment,
+                // whether or not a background process writes WAL later.
+                try await old.sql("CREATE TABLE in_open_segment ()")
+                for replica in try await cluster.replicas() {
+                    try await eventually("the table is replicated") { try await replica.sql("TABLE in_open_segment") }
+                }
                 let segment = try await old.sql("SELECT pg_walfile_name(pg_current_wal_lsn())")
                 try await Shell.check(
                     "mkdir \(archive) && head -c 5000000 \(old.dataDirectory)/pg_wal/\(segment) > \(archive)/\(segment) && chmod -R a+rX \(archive)"
