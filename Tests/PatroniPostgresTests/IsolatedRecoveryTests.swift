@@ -86,12 +86,16 @@ import Testing
             #expect(try await live.rows(at: whileStaged) == [1, 2, 3, 4])
             #expect(try await live.plan(first).timeline == Timeline(2))
             #expect(try await live.plan(third).timeline == Timeline(2))
-            let bounded = try await live.recovery()
-                .plan(to: third, newestLiveTimeline: Timeline(5), primary: live.connection)
-            #expect(bounded.timeline == Timeline(2))
-            let limited = try await live.recovery()
-                .plan(to: fifth, newestLiveTimeline: Timeline(2), primary: live.connection)
-            #expect(limited.timeline == Timeline(2))
+            // The first two bounds lack the restore to timeline 4. The others take precedence over the archive.
+            for (target, bounds, expected) in [
+                (third, TimelineBounds(newest: Timeline(5)), Timeline(2)),
+                (fifth, TimelineBounds(oldest: Timeline(2)), Timeline(5)),
+                (fifth, TimelineBounds(newest: Timeline(2)), Timeline(2)),
+                (whileStaged, TimelineBounds(oldest: Timeline(4)), Timeline(5)),
+            ] {
+                let plan = try await live.recovery().plan(to: target, liveTimelines: bounds, primary: live.connection)
+                #expect(plan.timeline == expected, "\(bounds)")
+            }
         }
     }
 
@@ -115,6 +119,11 @@ import Testing
             let recovery = live.recovery()
             #expect(try await live.rows(at: lost) == [1, 2])
             #expect(try await live.rows(at: later) == [1, 4])
+            for (target, expected) in [(lost, Timeline(1)), (later, Timeline(2))] {
+                let plan = try await recovery.plan(
+                    to: target, liveTimelines: TimelineBounds(oldest: Timeline(1)), primary: live.connection)
+                #expect(plan.timeline == expected)
+            }
             for (target, timeline, rows) in [(lost, Timeline(2), ["1"]), (later, Timeline(1), ["1", "2", "3"])] {
                 let plan = try await recovery.plan(to: target, timeline: timeline, primary: live.connection)
                 _ = try await recovery.run(plan) { _ in }

@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 import argparse
+import json
 import os
+import sqlite3
 import subprocess
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
 
 from lab import Failed
 from lab.cluster import Cluster
@@ -13,7 +17,8 @@ from lab.member import Member
 from .model import Contents
 
 BOOTSTRAP = """\
-  dcs: {ttl: 60, loop_wait: 2, retry_timeout: 20, postgresql: {use_pg_rewind: true, parameters: {archive_mode: 'on'}}}
+  dcs: {ttl: 60, loop_wait: 2, retry_timeout: 20, maximum_lag_on_failover: 1000000000,
+    postgresql: {use_pg_rewind: true, parameters: {archive_mode: 'on'}}}
   initdb: [{encoding: UTF8}, {locale: C.UTF-8}, data-checksums, no-sync, {wal-segsize: '1'}]
   pg_hba: ['local all all trust', 'host all all 127.0.0.1/32 trust', 'host replication all 127.0.0.1/32 trust']"""
 
@@ -41,6 +46,53 @@ class RestorableCluster(Cluster):
             return primary if streams and self.replicas()[0].request('replica')[0] == 200 else None
 
         return self.until('a replica streams from the primary', leader, 240)
+
+    def fail_over_losing(self, statement: str) -> None:
+        """Commit `statement` on the primary only. Its WAL reaches the archive after the replica's promotion."""
+        primary, (replica,) = self.wait_until_healthy(), self.replicas()
+        (end,) = primary.sql('SELECT pg_current_wal_flush_lsn()')
+        self.until('the replica has caught up', lambda: replica.sql(f"SELECT 1 WHERE pg_last_wal_replay_lsn() >= '{end}'"))
+        self._stop(replica)
+        (first,) = primary.sql('SELECT pg_walfile_name(pg_current_wal_insert_lsn())')
+        primary.sql(statement)
+        self._stop(primary)
+        delayed = [path for path in self.dir.glob(f'repository/archive/*/*/{first[:8]}*/*-*') if path.name >= first]
+        if not delayed:
+            raise Failed(f'{primary.name} did not archive {first} during its shutdown')
+        for path in delayed:
+            path.rename(self.dir / path.name)
+        # A leader that stops without a running replica keeps its lock until the TTL expires.
+        with self._changing_dcs() as store:
+            store.execute("DELETE FROM keys WHERE path LIKE '%/leader'")
+        replica.start()
+        self.until('the replica is promoted', lambda: replica.query('SELECT 1 WHERE NOT pg_is_in_recovery()', 10), 240)
+        for path in delayed:
+            (self.dir / path.name).rename(path)
+        primary.start()
+
+    @staticmethod
+    def _stop(member: Member) -> None:
+        member.may_be_dead = True
+        member.process.terminate()
+        member.process.wait(240)
+
+    @contextmanager
+    def _changing_dcs(self) -> Iterator[sqlite3.Connection]:
+        with closing(sqlite3.connect(self.dir / 'store.db', timeout=60)) as store, store:
+            store.execute('UPDATE revision SET number = number + 1')
+            yield store
+
+    def drop_recorded_switch(self) -> None:
+        """Leave a gap in the DCS's record of restores and undos, as a DCS that was restored from a snapshot can have."""
+        with self._changing_dcs() as store:
+            for path, value in store.execute("SELECT path, value FROM keys WHERE path LIKE '%/restore'").fetchall():
+                plan = json.loads(value)
+                if len(plan['switches']) > 1:
+                    dropped = plan['switches'].pop(self.random.randrange(1, len(plan['switches'])))
+                    self.report(f'dropping the switch to timeline {dropped["timeline"]["rawValue"]} from the DCS')
+                    store.execute(
+                        'UPDATE keys SET value = ?, version = (SELECT number FROM revision) WHERE path = ?', (json.dumps(plan), path)
+                    )
 
     def run(self, *command: str) -> str:
         """Run a command that must succeed, as the agents' user."""

@@ -34,6 +34,7 @@ class History:
         time.sleep(1)
         steps = [self._insert] * 4 + [self._create_table, self._drop_table, self._truncate, self._write_concurrently]
         steps += [self._create_database, self._drop_database] * 2 + [self._switch_over, self._back_up, self._switch_segment]
+        steps += [self._fail_over, self._cluster.drop_recorded_switch]
         for number in range(1, rounds + 1):
             for step in self._random.choices(steps, k=self._random.randint(5, 12)):
                 self._times.append(Target(_time_option(time.time()), self._state))
@@ -117,6 +118,14 @@ class History:
     def _switch_over(self) -> None:
         self._control('switchover', '--leader', self._primary.name, '--force')
         self._connect()
+
+    def _fail_over(self) -> None:
+        statement = f'CREATE TABLE lost{next(self._numbers)} (n int)'
+        self._cluster.report(f'failing over, and losing: {statement}')
+        self._cluster.fail_over_losing(statement)
+        self._connect()
+        # A time before the new primary's first commit would include the lost commit.
+        self._insert()
 
     def _back_up(self) -> None:
         self._control('backup', '--type', self._random.choice(['full', 'diff']))

@@ -34,12 +34,14 @@ extension Recovery {
     /// Returns a plan that reaches `target` from the first repository that has one, or throws the reason why there is none.
     ///
     /// - Parameters:
-    ///   - timeline: The timeline to follow. The default for a time is the branch that the cluster was on at that time.
-    ///   - newestLiveTimeline: An upper bound for the timeline that the cluster was on at the target time.
+    ///   - timeline: The timeline that the operator has specified, whose lost commits are recovered too. The default
+    ///     for a time is the branch that the cluster was on at that time.
+    ///   - liveTimelines: Bounds for the timeline that the cluster was on at the target time.
     ///   - backup: The label of the only backup to use.
     ///   - primary: A superuser connection to the cluster's primary, which then archives its latest WAL first.
     package func plan(
-        to target: RestoreTarget, timeline: Timeline? = nil, newestLiveTimeline: Timeline? = nil, backup: String? = nil,
+        to target: RestoreTarget, timeline: Timeline? = nil, liveTimelines: TimelineBounds = TimelineBounds(),
+        backup: String? = nil,
         primary: ConnectionString?
     )
         async throws(BackupError) -> RecoveryPlan
@@ -51,7 +53,7 @@ extension Recovery {
             for source in try await repository.repositories() {
                 do throws(BackupError) {
                     return try await plan(
-                        to: target, timeline: timeline, newestLiveTimeline: newestLiveTimeline, backup: backup,
+                        to: target, timeline: timeline, liveTimelines: liveTimelines, backup: backup,
                         from: source, primary: primary)
                 } catch { errors.append(error.attributed(to: source)) }
             }
@@ -62,7 +64,7 @@ extension Recovery {
     }
 
     private func plan(
-        to target: RestoreTarget, timeline: Timeline?, newestLiveTimeline: Timeline?, backup label: String?,
+        to target: RestoreTarget, timeline: Timeline?, liveTimelines: TimelineBounds, backup label: String?,
         from source: PgBackRest, primary: ConnectionString?
     ) async throws(BackupError) -> RecoveryPlan {
         let info = try await source.info()
@@ -95,7 +97,7 @@ extension Recovery {
             let backups = info.backups(of: database).filter { $0.label == label ?? $0.label }
             var planner = try await planner(
                 for: source, database, backups: backups, newestTimeline: flush?.segment.timeline)
-            plan = try await planner.plan(to: target, timeline: timeline, newestLiveTimeline: newestLiveTimeline)
+            plan = try await planner.plan(to: target, timeline: timeline, liveTimelines: liveTimelines)
         } catch {
             var error = error
             if let only = info.backups.first(where: { $0.label == label }) {

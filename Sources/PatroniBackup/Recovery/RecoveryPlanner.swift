@@ -42,13 +42,13 @@ struct RecoveryPlanner {
         segmentSize = try await self.scanner.header(of: sample).segmentSize
     }
 
-    /// `timeline` overrides the choice of the timeline, and `newestLiveTimeline` limits it for a time.
-    mutating func plan(to target: RestoreTarget, timeline: Timeline?, newestLiveTimeline: Timeline?)
+    /// `timeline` overrides the choice of the timeline, and `liveTimelines` limits it for a time.
+    mutating func plan(to target: RestoreTarget, timeline: Timeline?, liveTimelines: TimelineBounds)
         async throws(BackupError) -> RecoveryPlan
     {
         switch target {
         case .time(let time):
-            return try await plan(to: time, timeline: timeline, newestLiveTimeline: newestLiveTimeline)
+            return try await plan(to: time, timeline: timeline, liveTimelines: liveTimelines)
         case .lsn(let lsn):
             return try await plan(to: target, before: lsn, along: try lineage(of: timeline ?? tree.timelines.last))
         case .name(let name):
@@ -98,11 +98,11 @@ struct RecoveryPlanner {
 
     /// Follows the failovers that continue a timeline. It stays on a timeline with commits that a failover has lost if
     /// the operator has specified it, or if the next timeline has no commit until `time`.
-    private mutating func plan(to time: ScheduledTime, timeline: Timeline?, newestLiveTimeline: Timeline?)
+    private mutating func plan(to time: ScheduledTime, timeline: Timeline?, liveTimelines: TimelineBounds)
         async throws(BackupError) -> RecoveryPlan
     {
         let start =
-            if let timeline { timeline } else { try await self.timeline(at: time.time, notAfter: newestLiveTimeline) }
+            if let timeline { timeline } else { try await self.timeline(at: time.time, within: liveTimelines) }
         let tip = try lineage(of: tree.tip(from: start) ?? start)
         if let fork = tip.history.rows.first(where: { $0.timeline == timeline }),
             try await hasDiscardedCommit(after: fork, until: time.time)
@@ -117,7 +117,7 @@ struct RecoveryPlanner {
             return plan
         }
         guard case .lsn(let stop) = plan.stopPoint,
-            let fork = tip.history.rows.first(where: { $0.switchpoint >= stop }),
+            let fork = tip.history.rows.first(where: { $0.switchpoint >= stop && liveTimelines.contains($0.timeline) }),
             fork.reason == TimelineTree.promotionReason, try await hasDiscardedCommit(after: fork, until: time.time)
         else { return plan }
         plan = try await self.plan(to: time, along: try lineage(of: fork.timeline))
@@ -246,12 +246,15 @@ struct RecoveryPlanner {
     }
 
     /// Returns a timeline of the branch that the cluster was on at `time`.
-    private mutating func timeline(at time: WallTime, notAfter limit: Timeline?) async throws(BackupError) -> Timeline {
+    private mutating func timeline(at time: WallTime, within bounds: TimelineBounds) async throws(BackupError)
+        -> Timeline
+    {
         let periods = tree.periods
         for period in periods.dropFirst().reversed() {
-            if let first = period.first, first <= limit ?? first, try await hasBegun(period, at: time) { return first }
+            guard let first = period.first, bounds.contains(first), first != bounds.oldest else { continue }
+            if try await hasBegun(period, at: time) { return first }
         }
-        return periods.first?.first ?? Timeline(1)
+        return bounds.oldest ?? periods.first?.first ?? Timeline(1)
     }
 
     /// A period begins when its server goes live. During the isolated recovery before that, the cluster was still on its

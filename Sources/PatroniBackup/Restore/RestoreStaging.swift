@@ -28,7 +28,7 @@ struct RestoreStaging: Sendable {
         try await requireArchiving()
         return try await recovery(in: layout.newClusterStagingDirectory)
             .plan(
-                to: target, timeline: plan.timelineOfTarget, newestLiveTimeline: plan.newestTimelineAtTarget,
+                to: target, timeline: plan.request.timeline, liveTimelines: plan.timelinesAtTarget,
                 backup: plan.request.backup, primary: primary)
     }
 

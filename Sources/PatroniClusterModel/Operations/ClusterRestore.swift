@@ -152,21 +152,15 @@ package struct ClusterRestore: ReplacementPlan, Codable {
         control.systemIdentifier == systemIdentifier && hasReplaced(control.newestTimeline)
     }
 
-    /// A timeline of the branch that contains the target, or nil if the plan does not determine one. A time refers to the
-    /// branch that the cluster was on at that time.
+    /// The timelines that the cluster can have been on at the target time.
     ///
-    /// Before the first recorded switch, only the archive determines the branch. Earlier switches are missing if there
-    /// were more than `maximumSwitches`, or if the DCS was re-created.
-    package var timelineOfTarget: Timeline? {
-        guard request.timeline == nil, case .time(let time)? = request.target else { return request.timeline }
-        guard let first = switches.first, first.time <= time.time else { return nil }
-        return newestTimelineAtTarget ?? switches.last?.timeline
-    }
-
-    /// The timeline that the first switch after the target time has replaced. No later timeline was live at that time.
-    package var newestTimelineAtTarget: Timeline? {
-        guard case .time(let time)? = request.target else { return nil }
-        return switches.first { time.time < $0.time }?.previousTimeline
+    /// The switches do not determine the timeline. They omit failovers, and some are missing if there were more than
+    /// `maximumSwitches`, or if the DCS was re-created or restored.
+    package var timelinesAtTarget: TimelineBounds {
+        guard case .time(let time)? = request.target else { return TimelineBounds() }
+        let earlier = switches.prefix { $0.time <= time.time }
+        return TimelineBounds(
+            oldest: earlier.last?.timeline, newest: switches.dropFirst(earlier.count).first?.previousTimeline)
     }
 
     // MARK: Transitions

@@ -153,15 +153,18 @@ extension Observation {
         #expect(eligibility.promotionObstacle(for: .standby("gamma", timeline: 3)) == nil)
     }
 
-    @Test(arguments: [(-1, nil, 1), (1, 3, nil)] as [(Int, UInt32?, UInt32?)])
-    func `the recorded switches determine the branch only after the first one`(
-        seconds: Int, timeline: UInt32?, newest: UInt32?
-    ) {
+    @Test(arguments: [(-1, nil, 1), (0, 3, 5), (59, 3, 5), (60, 7, nil)] as [(Int, UInt32?, UInt32?)])
+    func `the recorded switches bound the timeline of a time`(seconds: Int, oldest: UInt32?, newest: UInt32?) {
+        var last = ClusterRestore.committed(.done)
+        last.commit(
+            ClusterRestore.Switch(
+                last.request, at: .noon + .seconds(60), timeline: Timeline(7), previousTimeline: Timeline(5),
+                previousEnd: LSN(200)))
         let request = RestoreRequest(to: .time(ScheduledTime(.noon + .seconds(seconds), utcOffsetSeconds: 0)))
-        let plan = ClusterRestore(request, of: .ours, at: .noon, after: .committed(.done))
-        #expect(plan.timelineOfTarget?.rawValue == timeline)
-        #expect(plan.newestTimelineAtTarget?.rawValue == newest)
-        #expect(ClusterRestore(request, of: .ours, at: .noon, after: nil).timelineOfTarget == nil)
+        let bounds = ClusterRestore(request, of: .ours, at: .noon, after: last).timelinesAtTarget
+        #expect(bounds.oldest?.rawValue == oldest)
+        #expect(bounds.newest?.rawValue == newest)
+        #expect(ClusterRestore(request, of: .ours, at: .noon, after: nil).timelinesAtTarget == TimelineBounds())
     }
 
     @Test func `the stored plan survives a round trip, and invalid text is ignored`() {
