@@ -7,8 +7,6 @@ import PatroniPorts
 import PatroniSupport
 
 actor ProblemMonitor {
-    /// How long a result is reused, which limits the load that unauthenticated clients can cause.
-    private static let lifetime = Duration.seconds(2)
     /// The maximum age of a result that replaces a late one.
     private static let fallbackLifetime = Duration.seconds(300)
 
@@ -18,9 +16,9 @@ actor ProblemMonitor {
     private let backend: any APIBackend
     private let backups: (any BackupControl)?
     private let time: any TimeSource
+    /// Limits the load that unauthenticated clients can cause.
+    private let results: ProbeResultCache<[ClusterProblem]>
     private var absentMembers = AbsentMemberTracker()
-    private var lastResults: [WriteProbeKind: (at: Moment, problems: [ClusterProblem])] = [:]
-    private var runningAssessments: [WriteProbeKind: Task<[ClusterProblem], Never>] = [:]
 
     init(
         _ status: StatusHolder, _ liveStatus: LiveStatusCache, _ writeProbeCache: WriteProbeCache,
@@ -28,17 +26,12 @@ actor ProblemMonitor {
     ) {
         (self.status, self.liveStatus, self.writeProbeCache) = (status, liveStatus, writeProbeCache)
         (self.backend, self.backups, self.time) = (backend, backups, time)
+        results = ProbeResultCache(time: time)
     }
 
     /// With `.commit`, a member other than the leader requests a test write from the leader.
     func problems(probing kind: WriteProbeKind) async -> [ClusterProblem] {
-        if let last = lastResults[kind], time.now - last.at < Self.lifetime { return last.problems }
-        if let task = runningAssessments[kind] { return await task.value }
-        let task = Task { await Assessment(facts(requestsTestWrite: kind == .commit)).problems }
-        runningAssessments[kind] = task
-        let problems = await task.value
-        (lastResults[kind], runningAssessments[kind]) = ((time.now, problems), nil)
-        return problems
+        await results.result(of: kind) { await Assessment(self.facts(requestsTestWrite: kind == .commit)).problems }
     }
 
     /// Generates no WAL. Returns the previous result if the members are slow to respond, or nil if there is no recent one.
@@ -46,7 +39,7 @@ actor ProblemMonitor {
         let pending = PendingValue<[ClusterProblem]>()
         Task { pending.resolve(await problems(probing: .readOnlyCheck)) }
         if let problems = await pending.value(by: time.now + limit, time: time) { return problems }
-        return lastResults[.readOnlyCheck].flatMap { time.now - $0.at < Self.fallbackLifetime ? $0.problems : nil }
+        return await results.lastResult(of: .readOnlyCheck, newerThan: Self.fallbackLifetime)
     }
 
     /// Generates no WAL, so that it can run periodically. A replica therefore does not detect that writes fail.

@@ -92,9 +92,9 @@ package struct PromotionEligibility: Sendable, Hashable {
         if let timeline, !settings.isStandbyCluster, cluster?.currentRestore?.hasReplaced(timeline) == true {
             return .olderTimeline(timeline)
         }
-        guard settings.checkTimeline, !settings.isStandbyCluster, let recorded = cluster?.timeline else { return nil }
+        guard settings.checkTimeline, !settings.isStandbyCluster, cluster?.timeline != nil else { return nil }
         guard let timeline else { return .unknownTimeline }
-        return timeline < recorded ? .olderTimeline(timeline) : nil
+        return isOutdated(timeline) ? .olderTimeline(timeline) : nil
     }
 }
 
