@@ -22,10 +22,20 @@ package enum Redaction {
     }
 
     private static let secretWords = ["password", "passwd", "passphrase", "secret", "conninfo", "authorization"]
+        .map { Array($0.utf8) }
 
     private static func isSecret(_ key: String) -> Bool {
-        let key = key.lowercased()
-        return secretWords.contains { key.contains($0) } || key.hasSuffix("command")
+        let name = lowercasedBytes(key)
+        return containsSecretWord(name) || name.reversed().starts(with: "command".utf8.reversed())
+    }
+
+    /// Names are compared as bytes, because a search by character would dominate the cost of a flight record.
+    private static func lowercasedBytes(_ name: String) -> [UInt8] {
+        name.utf8.map { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) ? $0 | 0x20 : $0 }
+    }
+
+    private static func containsSecretWord(_ name: [UInt8]) -> Bool {
+        secretWords.contains { word in name.indices.contains { name[$0] == word[0] && name[$0...].starts(with: word) } }
     }
 
     /// Removes the credentials from `scheme://user:password@host`, and masks the value in `password=value`.
@@ -74,10 +84,10 @@ package enum Redaction {
         while let equals = rest.firstIndex(of: "=") {
             let before = rest[..<equals].reversed().drop { $0 == " " }
             let reversed = before.prefix { $0.properties.isAlphabetic || ("0"..."9").contains($0) || $0 == "_" }
-            let name = String(String.UnicodeScalarView(reversed.reversed())).lowercased()
+            let name = lowercasedBytes(String(String.UnicodeScalarView(reversed.reversed())))
             out += rest[...equals]
             rest = rest[rest.index(after: equals)...]
-            guard secretWords.contains(where: { name.contains($0) }) || name == "passfile" else { continue }
+            guard containsSecretWord(name) || name.elementsEqual("passfile".utf8) else { continue }
             rest = rest.drop { $0 == " " }
             skipValue(&rest, isInURL: ["?", "&"].contains(before.dropFirst(reversed.count).first ?? " "))
             out += placeholder.unicodeScalars

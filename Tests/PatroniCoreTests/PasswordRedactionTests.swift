@@ -16,4 +16,12 @@ import Testing
     func `passwords are masked and other text is kept`(text: String, expected: String) {
         #expect(Redaction.redactText(text) == expected)
     }
+
+    @Test(arguments: [
+        ("password", true), ("sslPassWord2", true), ("ä_SECRET", true), ("archive_Command", true), ("command", true),
+        ("commands", false), ("passwor", false), ("and", false), ("", false),
+    ])
+    func `a field is masked if its name indicates a secret`(name: String, isSecret: Bool) {
+        #expect(Redaction.redactJSON(.object([name: "x"]))[name]?.string == (isSecret ? "***" : "x"))
+    }
 }
