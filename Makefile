@@ -76,11 +76,13 @@ build-tests: ## debug build of everything
 	$(SWIFT_BUILD) --build-tests
 
 # The tests of patronictl do not share a process with the simulator's, which keep all threads busy and can make the embedded store
-# time out.
+# time out. All processes share one installation of Patroni.
+test: export PATRONI_TEST_VENV ?= /var/tmp/python-patroni
 test: install-dependencies test-lab build-tests ## run the unit and integration tests, with real PostgreSQL, DCS servers and Patroni
 	@scripts/install-consul
 	@scripts/install-zookeeper
 	@scripts/install-postgres 17 $${FOLDER:-/var/tmp/postgres-versions}/17 > /dev/null || echo "the major upgrade test will fail"
+	@scripts/python-patroni $(PATRONI_TEST_VENV)
 	$(RUN_TESTS) $(CLUSTERS) '--filter PatroniDCSTests|TidyTests --skip $(WAITING_ROW)' '--filter $(WAITING_ROW)' \
 	    '--skip IntegrationTests --skip PatroniPostgresTests --skip PatroniDCSTests|TidyTests --skip PatroniControlTests $(SKIPPED)' \
 	    '--filter PatroniControlTests|PatroniPostgresTests --skip IsolatedRecoveryTests'

@@ -63,12 +63,16 @@ struct Selector: Sendable, Hashable {
         return (parts + [part]).map { $0.trimmed }.filter { !$0.isEmpty }
     }
 
+    // A literal is compiled each time it is evaluated. Matching does not change a regular expression.
+    nonisolated(unsafe) private static let setPattern = #/([^\s=!,()]+)\s+(in|notin)\s*\(([^()]*)\)/#
+    nonisolated(unsafe) private static let equalityPattern = #/([^\s=!,()]+)\s*(==?|!=)\s*([^\s=!,()]*)/#
+
     private static func term(_ text: String) throws(StatusError) -> Term {
-        if let match = text.wholeMatch(of: #/([^\s=!,()]+)\s+(in|notin)\s*\(([^()]*)\)/#) {
+        if let match = text.wholeMatch(of: setPattern) {
             let values = Set(match.3.split(separator: ",").map { String($0).trimmed })
             return match.2 == "in" ? .isIn(String(match.1), values) : .isNotIn(String(match.1), values)
         }
-        if let match = text.wholeMatch(of: #/([^\s=!,()]+)\s*(==?|!=)\s*([^\s=!,()]*)/#) {
+        if let match = text.wholeMatch(of: equalityPattern) {
             return match.2 == "!="
                 ? .isNotIn(String(match.1), [String(match.3)]) : .isIn(String(match.1), [String(match.3)])
         }

@@ -46,9 +46,15 @@ enum Validation {
         '([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]')
         """
 
+    // A literal is compiled each time it is evaluated. Matching does not change a regular expression.
+    nonisolated(unsafe) private static let subdomainPattern =
+        #/[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/#
+    nonisolated(unsafe) private static let namePattern = #/([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]/#
+    nonisolated(unsafe) private static let hostnamePattern = #/[a-z0-9]([-a-z0-9]*[a-z0-9])?/#
+
     private static func isSubdomain(_ text: String) -> Bool {
         text.count <= 253
-            && text.wholeMatch(of: #/[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/#) != nil
+            && text.wholeMatch(of: subdomainPattern) != nil
     }
 
     private static func name(_ metadata: JSONObject, _ resource: Resource) -> [FieldProblem] {
@@ -62,7 +68,7 @@ enum Validation {
         let parts = text.split(separator: "/", omittingEmptySubsequences: false)
         let name = parts.last.map(String.init) ?? ""
         if name.count > 63 { return .invalid(field, "\"\(text)\"", "name part must be no more than 63 characters") }
-        let isName = name.wholeMatch(of: #/([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]/#) != nil
+        let isName = name.wholeMatch(of: namePattern) != nil
         let isPrefix = parts.count == 1 || parts.count == 2 && isSubdomain(String(parts[0]))
         return isName && isPrefix ? nil : .invalid(field, "\"\(text)\"", keyRule)
     }
@@ -74,7 +80,7 @@ enum Validation {
             if value.count > 63 {
                 found.append(.invalid("metadata.labels", "\"\(value)\"", "must be no more than 63 characters"))
             }
-            if value.wholeMatch(of: #/(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?/#) == nil {
+            if !value.isEmpty, value.wholeMatch(of: namePattern) == nil {
                 found.append(.invalid("metadata.labels", "\"\(value)\"", labelValueRule))
             }
             return found
@@ -123,7 +129,7 @@ enum Validation {
             found.append(.invalid("\(field).ip", "\"\(text)\"", example))
             found.append(.invalid("\(field).ip", "\"\(text)\"", "must be a valid IP address"))
         }
-        if let host = address["hostname"]?.string, host.wholeMatch(of: #/[a-z0-9]([-a-z0-9]*[a-z0-9])?/#) == nil {
+        if let host = address["hostname"]?.string, host.wholeMatch(of: hostnamePattern) == nil {
             found.append(.invalid("\(field).hostname", "\"\(host)\"", labelRule))
         }
         return found
@@ -181,7 +187,7 @@ enum Validation {
                     found.append(.invalid("\(field)[\(number)]", "\"\(text)\"", problem))
                 }
             }
-            if let host = endpoint["hostname"]?.string, host.wholeMatch(of: #/[a-z0-9]([-a-z0-9]*[a-z0-9])?/#) == nil {
+            if let host = endpoint["hostname"]?.string, host.wholeMatch(of: hostnamePattern) == nil {
                 found.append(.invalid("endpoints[\(index)].hostname", "\"\(host)\"", labelRule))
             }
         }

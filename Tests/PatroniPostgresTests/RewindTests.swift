@@ -33,7 +33,7 @@ import Testing
             // A restartpoint that spans the promotion can recycle an old file under the name of the last segment.
             let name = WALRange(start: shutdown.location, count: 0).segmentFileName(
                 on: Timeline(1), segmentSize: 16 << 20)
-            try AtomicFile.write(new.server.files.walDirectory.appending(name), repeatElement(1, count: 16 << 20))
+            try AtomicFile.write(new.server.files.walDirectory.appending(name), [UInt8](repeating: 1, count: 16 << 20))
             new.takeOwnership(of: ["pg_wal/\(name)"])
             #expect(
                 await old.rewind.checkDivergence(

@@ -6,7 +6,7 @@ import Testing
     @Test func `delimiters are not escaped with String's replacing`() {
         let delimiters = ["\\", "'", "<", ">", "&", "$", "`", ":", "%"]
         for file in SourceTree.sources {
-            for line in file.lines where line.utf8.contains(".replacing(\"".utf8) {
+            for line in file.lines where line.contains(".replacing(\"") {
                 #expect(!delimiters.contains { line.contains(".replacing(\"" + $0) }, "\(file): use escaping(_:)")
             }
         }

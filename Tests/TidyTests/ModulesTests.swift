@@ -56,12 +56,11 @@ import Testing
     private static let sourceImports = imports(of: SourceTree.sources)
 
     static func imports(of files: [SourceFile]) -> [Import] {
-        files.flatMap { file in
+        let pattern =
+            #/^\s*(?:@\w+(?:\(\w+\))?\s+)*(?:(?:public|package|internal|private|fileprivate)\s+)?import\s+(?:(?:struct|enum|class|protocol|func|var|typealias)\s+)?(\w+)/#
+        return files.flatMap { file in
             file.lines.filter { $0.contains("import ") }.compactMap { line in
-                line.firstMatch(
-                    of:
-                        #/^\s*(?:@\w+(?:\(\w+\))?\s+)*(?:(?:public|package|internal|private|fileprivate)\s+)?import\s+(?:(?:struct|enum|class|protocol|func|var|typealias)\s+)?(\w+)/#
-                ).map { Import(file: file, module: String($0.1)) }
+                line.firstMatch(of: pattern).map { Import(file: file, module: String($0.1)) }
             }
         }
     }

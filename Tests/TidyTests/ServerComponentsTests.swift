@@ -31,18 +31,19 @@ import Testing
 
     /// The top-level protocols or extensions in `files`, each with the names of its functions and properties.
     private static func blocks(_ keyword: String, in files: [SourceFile]) -> [(name: String, members: [String])] {
+        let (blockPattern, memberPattern) = (#/(?:protocol|extension) (\w+)/#, #/    (?:\w+ )*(?:func|var) (\w+)/#)
         var blocks: [(name: String, members: [String])] = []
         for file in files {
             var isInside = false
             for line in SourceTree.code[file.path] ?? [] {
                 if line.hasPrefix("\(keyword) ") || line.hasPrefix("package \(keyword) "),
-                    let name = line.firstMatch(of: #/(?:protocol|extension) (\w+)/#)?.1
+                    let name = line.firstMatch(of: blockPattern)?.1
                 {
                     blocks.append((String(name), []))
                     isInside = !line.hasSuffix("}")
                 } else if line.hasPrefix("}") {
                     isInside = false
-                } else if isInside, let member = line.prefixMatch(of: #/    (?:\w+ )*(?:func|var) (\w+)/#)?.1 {
+                } else if isInside, let member = line.prefixMatch(of: memberPattern)?.1 {
                     blocks[blocks.count - 1].members.append(String(member))
                 }
             }

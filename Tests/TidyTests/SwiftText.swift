@@ -52,7 +52,9 @@ private struct Scanner {
 
     func starts(_ mark: StaticString, at position: Int? = nil) -> Bool {
         let position = position ?? at
-        guard position + mark.utf8CodeUnitCount <= bytes.count else { return false }
+        guard position + mark.utf8CodeUnitCount <= bytes.count, bytes[position] == mark.utf8Start.pointee else {
+            return false
+        }
         return mark.withUTF8Buffer { $0.indices.allSatisfy { bytes[position + $0] == mark.byte($0) } }
     }
 

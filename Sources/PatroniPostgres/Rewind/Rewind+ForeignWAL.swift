@@ -51,7 +51,7 @@ extension Rewind {
                 guard !FileReading.exists(wal.appending(name)), let kept = local.fileName(of: segment) else { return }
                 let count = Int(fork.lsn.rawValue % local.segmentSize)
                 var bytes = try FileReading.readRange(of: wal.appending(kept), from: 0, count: count)
-                bytes += repeatElement(0, count: Int(local.segmentSize) - bytes.count)
+                bytes += [UInt8](repeating: 0, count: Int(local.segmentSize) - bytes.count)
                 try AtomicFile.write(wal.appending(name), bytes, mode: GroupAccess.fileMode(in: wal))
             }
         } catch { logger.error("could not exclude the diverged WAL from the recovery: \(error)") }
