@@ -53,8 +53,7 @@ enum Validation {
     nonisolated(unsafe) private static let hostnamePattern = #/[a-z0-9]([-a-z0-9]*[a-z0-9])?/#
 
     private static func isSubdomain(_ text: String) -> Bool {
-        text.count <= 253
-            && text.wholeMatch(of: subdomainPattern) != nil
+        text.count <= 253 && text.wholeMatch(of: subdomainPattern) != nil
     }
 
     private static func name(_ metadata: JSONObject, _ resource: Resource) -> [FieldProblem] {

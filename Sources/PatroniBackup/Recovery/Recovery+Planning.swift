@@ -41,11 +41,8 @@ extension Recovery {
     ///   - primary: A superuser connection to the cluster's primary, which then archives its latest WAL first.
     package func plan(
         to target: RestoreTarget, timeline: Timeline? = nil, liveTimelines: TimelineBounds = TimelineBounds(),
-        backup: String? = nil,
-        primary: ConnectionString?
-    )
-        async throws(BackupError) -> RecoveryPlan
-    {
+        backup: String? = nil, primary: ConnectionString?
+    ) async throws(BackupError) -> RecoveryPlan {
         // Releases of pgBackRest before 2.39 create their lock directory, which is in the workspace, for every command.
         try await workspace.create()
         let result = await Result.of { () async throws(BackupError) -> RecoveryPlan in

@@ -245,7 +245,7 @@ struct RecoveryPlanner {
         return WALLineage(timeline: timeline, history: history, segmentSize: segmentSize)
     }
 
-    /// Returns a timeline of the branch that the cluster was on at `time`.
+    /// Returns a timeline of the branch that the cluster was on at `time`. The lower bound is known to have begun.
     private mutating func timeline(at time: WallTime, within bounds: TimelineBounds) async throws(BackupError)
         -> Timeline
     {
