@@ -58,4 +58,5 @@ class Sandbox:
         if keep:
             (self.dir / 'keep').touch()
         os.close(self._lifeline)
-        self._janitor.wait(timeout=60)
+        # Deleting a repository with many backups can take minutes on a busy disk.
+        self._janitor.wait(timeout=600)
