@@ -50,6 +50,8 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
         try await inner.stop(mode, by: deadline)
     }
 
+    func stopKeepingWALSenders(of members: [MemberName]) async throws(JobFailure) { try await stopKeepingWALSenders() }
+
     func stopKeepingWALSenders() async throws(JobFailure) {
         let (world, id) = (inner.world, inner.id)
         if bug == .handsOverWithoutCheckpoint {
