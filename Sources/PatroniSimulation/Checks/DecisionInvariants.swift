@@ -17,6 +17,7 @@ enum DecisionInvariants {
             checkSuccessorTimeline(world, agentProcess, cycle.observation)
         }
         checkMaintenanceMode(world, verdict, cycle)
+        world.invariantChecker.outageCheck.recordObservation(cycle.observation, of: agentProcess, world)
         world.invariantChecker.switchoverCheck.recordDecision(verdict.decision, of: agentProcess, world)
     }
 

@@ -65,7 +65,7 @@ struct FrozenLeaderCheck {
         return world.members.contains { member in
             let server = world.postgresServers[ServerID(member.index)]
             guard member.index != leader.index, !member.isReservedForClone, member.tags.isEmpty,
-                server.phase == .standby,
+                server.phase == .standby, !server.isAwaitingSnapshot,
                 let log = server.files?.wal
             else { return false }
             return (cluster.sync.isEmpty || cluster.sync.hasStandby(member.name)) && log.timeline == last.timeline

@@ -22,6 +22,7 @@ struct InvariantChecker {
     private var frozenLeaderCheck = FrozenLeaderCheck()
     var switchoverCheck = SwitchoverCheck()
     var operationCheck = OperationCheck()
+    var outageCheck = OutageCheck()
     private var clusterPromotionCheck = ClusterPromotionCheck()
     /// The version that the `/sync` key had when the cluster was demoted to a standby cluster.
     private var syncVersionAtClusterDemotion: KeyVersion?
@@ -42,6 +43,7 @@ struct InvariantChecker {
     mutating func checkAfterStep(_ world: SimulationWorld) {
         checkSingleWriter(world)
         checkPromotions(world)
+        outageCheck.checkAfterStep(world)
         if let server = world.postgresServers.serverWithSingleSiteCommit {
             world.recordViolation(
                 .commitsSurviveSiteLoss,
@@ -150,11 +152,7 @@ struct InvariantChecker {
             return other.at > ordered && other.at < promotion.at && other.server.index < world.members.count
         }
         if isOvertaken { return }
-        let isManual =
-            manualFailover.map { manual in
-                manual.candidateIndex == promotion.server.index
-                    && manual.promotionDeadline.map { world.now < $0 } ?? true
-            } ?? false
+        let isManual = isCandidateOfManualFailover(promotion.server.index, at: world.now)
         if isManual {
             world.postgresServers.abandonCommitsMissing(on: promotion.server)
             // Forget the recorded promotion if the new primary's WAL does not contain it. With a manual failover the
@@ -312,6 +310,10 @@ struct InvariantChecker {
 
     mutating func recordManualFailover(to member: Int) { manualFailover = ManualFailover(candidateIndex: member) }
 
+    private func isCandidateOfManualFailover(_ member: Int, at now: Moment) -> Bool {
+        manualFailover?.candidateIndex == member && manualFailover?.promotionDeadline.map { now < $0 } ?? true
+    }
+
     private mutating func failoverRequestChanged(_ world: SimulationWorld, _ request: FailoverRequest?) {
         switchoverCheck.failoverRequestChanged(request)
         guard let manual = manualFailover, manual.promotionDeadline == nil else { return }
@@ -324,7 +326,13 @@ struct InvariantChecker {
 
     mutating func recordPromotionRequest(_ world: SimulationWorld, _ agentProcess: SimulatedAgentProcess) {
         promotionRequestTimes[agentProcess.memberIndex] = world.now
-        operationCheck.checkNewPrimary(ServerID(agentProcess.memberIndex), world)
+        checkNewPrimary(ServerID(agentProcess.memberIndex), world)
+    }
+
+    /// Checks a server that is about to be promoted or started as a primary.
+    func checkNewPrimary(_ server: ServerID, _ world: SimulationWorld) {
+        operationCheck.checkNewPrimary(server, world)
+        if !isCandidateOfManualFailover(server.index, at: world.now) { outageCheck.checkNewPrimary(server, world) }
     }
 
     /// Part of invariant 1: an agent must not resume a suspended primary without a valid lease. The primary was

@@ -20,6 +20,9 @@ enum Invariant: Int, CaseIterable {
     case endedOperationNeverCommits
     case operationsEnd
     case failoverHasCandidate
+    case primaryReturns
+    case rebootLosesNoCommit
+    case backupNeverReplacesNewerCopy
 }
 
 struct InvariantViolation {

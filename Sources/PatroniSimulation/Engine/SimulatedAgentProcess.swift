@@ -54,6 +54,8 @@ final class SimulatedAgentProcess {
     var clusterSettings = ClusterSettings()
     /// Whether this agent started PostgreSQL, as opposed to finding it running.
     var hasStartedServer = false
+    /// When the agent first saw a WAL receiver in a run of a replica that is waiting for a snapshot.
+    var firstWALReceiver: (startCount: Int, seenAt: Moment)?
     /// The number of operator requests that this agent is executing.
     var operatorJobCount = 0
 

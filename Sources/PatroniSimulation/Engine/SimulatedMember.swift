@@ -39,6 +39,8 @@ struct SimulatedMember {
     var loginFaultCount = 0
     /// How long WAL replay takes before the next promotion completes.
     var replayDuration: Duration = .zero
+    /// How long crash recovery takes while a fault slows it down.
+    var crashRecoveryDuration: Duration?
     /// When the replay of the current promotion finishes.
     var replayEndTime: Moment?
     /// The running agent.

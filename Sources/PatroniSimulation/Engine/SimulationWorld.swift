@@ -39,6 +39,8 @@ final class SimulationWorld: @unchecked Sendable {
     var dcsFaults = ModelDCSFaults()
     /// The number of faults that have started and not ended.
     var activeFaults = 0
+    /// The base backup from which members can be rebuilt without a leader.
+    var repositoryBackup: ModelDataDirectory?
     var remoteSite = RemoteSite()
     var invariantChecker: InvariantChecker
     /// Pending actions, such as starting a fault. Each action runs once, the next time that its trigger event occurs.

@@ -7,7 +7,8 @@ extension SimulationPlan {
         var source = RandomSource(seed: seed &* 0x2545_F491_4F6C_DD1D &+ 17)
         let count = Self.randomMemberCount(&source)
         self.seed = seed
-        let isBrief = [.mixedInShorterTime, .operationalIncidents, .sites, .commits, .operations].contains(mode)
+        let isBrief = [.mixedInShorterTime, .operationalIncidents, .sites, .commits, .operations, .outages].contains(
+            mode)
         let theme = isBrief || mode == .mixed ? Self.randomMode(&source) : mode
         self.mode = theme
         members = (0..<count).map { Self.randomMember(&source, $0) }
@@ -67,6 +68,7 @@ extension SimulationPlan {
     {
         if mode == .operationalIncidents { return addOperationalIncident(latestStart: busy) }
         if mode == .commits { return addThreatToCommits(latestStart: busy) }
+        if mode == .outages { return addOutage(latestStart: busy) }
         if mode == .operations { return addOperations() }
         if mode == .sites { return spreadOverSites(latestStart: busy) }
         addRandomRemoteSite(isRequired: theme == .standbyCluster, latestStart: busy)

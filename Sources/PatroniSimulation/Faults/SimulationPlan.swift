@@ -31,6 +31,8 @@ struct SimulationPlan {
     var dcsFaultChain: FaultChain?
     /// A cloned host, a reused address, a restored DCS, a restart with unreplayed WAL or the loss of the primary's site.
     var incidentFaultChain: FaultChain?
+    /// Whether the outage in `incidentFaultChain` is the only event of the run, so that its outcome is predictable.
+    var hasOnlyOutage = false
     /// The faults that start at a step of a cluster operation.
     var operationFaultChains: [FaultChain] = []
     /// Whether a cloned host keeps running after the original host has lost the leader lock.
@@ -97,6 +99,8 @@ enum SimulationMode: String, CaseIterable {
     case commits
     /// Two or three cluster operations overlap, and faults occur at their steps.
     case operations
+    /// All nodes reboot or the leader loses its disk, with slow crash recovery and standbys that lack a snapshot.
+    case outages
     /// There are no faults.
     case noFaults = "calm"
 }
@@ -162,6 +166,14 @@ enum Fault: Hashable {
     case slowReception(Int, bytesPerSecond: UInt64)
     /// The replica's data directory is copied when the fault begins, and restored from that copy when the fault ends.
     case restoredReplica(Int)
+    /// The primary runs a transaction with more than 64 subtransactions across a checkpoint.
+    case batch(Int)
+    /// The member's crash recovery takes this long.
+    case slowCrashRecovery(Int, Duration)
+    /// A base backup of the member is stored in the repository, from which members can be rebuilt without a leader.
+    case backupToRepository(Int)
+    /// The node crashes and returns with an empty disk.
+    case lostDisk(Int)
     /// An operator requests a switchover to the member, at a moment that other faults determine.
     case switchoverRequest(to: Int?)
     /// An operator restarts the member's PostgreSQL, at a moment that other faults determine.

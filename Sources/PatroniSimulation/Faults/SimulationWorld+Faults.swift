@@ -54,10 +54,7 @@ extension SimulationWorld {
         case .agentFreeze(let member): setAgentFrozen(member, isOn)
         case .serverCrash(let member): if isOn { killServer(member) }
         case .serverFreeze(let member): setProcessesFrozen(member, isOn)
-        case .nodeCrash(let member):
-            if isOn { crashNode(member) }
-            setAgentDown(member, isOn)
-            setUnreachable(member, isOn)
+        case .nodeCrash(let member): setNodeDown(member, isOn)
         case .nodeFreeze(let member):
             if !isOn { runFencerAfterHostFreeze(member) }
             setAgentFrozen(member, isOn)
@@ -93,6 +90,12 @@ extension SimulationWorld {
             postgresServers.setReceptionRate(
                 members[member].receptionFaultCount > 0 ? rate : nil, on: ServerID(member), at: now)
         case .restoredReplica(let member): if isOn { backUpReplica(member) } else { restoreReplica(member) }
+        case .batch(let member): postgresServers.setBatchRunning(isOn, on: ServerID(member), at: now)
+        case .slowCrashRecovery(let member, let span): members[member].crashRecoveryDuration = isOn ? span : nil
+        case .backupToRepository(let member): if isOn { backUpToRepository(member) }
+        case .lostDisk(let member):
+            setNodeDown(member, isOn)
+            if isOn { loseDisk(member) }
         case .switchoverRequest(let member): if isOn, dcs.cluster.leader != nil { execute(.switchover(to: member)) }
         case .restartRequest(let member): if isOn { execute(.restart(member)) }
         case .remoteSitePartition: setBlocked(members.indices.flatMap(remoteLinks), isOn)
@@ -108,6 +111,12 @@ extension SimulationWorld {
     func describe(_ fault: Fault) -> String { fault.text { members[$0].name.text } }
 
     // MARK: Hosts
+
+    private func setNodeDown(_ member: Int, _ isOn: Bool) {
+        if isOn { crashNode(member) }
+        setAgentDown(member, isOn)
+        setUnreachable(member, isOn)
+    }
 
     private func setAgentDown(_ member: Int, _ isOn: Bool) {
         members[member].agentDownCount += isOn ? 1 : -1
@@ -166,6 +175,8 @@ extension SimulationWorld {
 
     private func crashNode(_ member: Int) {
         members[member].rebootCount += 1
+        // The lease file is valid for only one boot.
+        members[member].persistedLease = nil
         killServer(member)
         // The base backup dies with the host, and the operator removes the incomplete copy.
         if members[member].baseBackupID != nil {
@@ -321,6 +332,7 @@ extension SimulationWorld {
         // Wait 20 s before removing a `/initialize` key left by a failed bootstrap, so that restarted agents can first
         // publish their state.
         schedule(after: .seconds(20)) { self.removeAbandonedInitializeKey() }
+        if repositoryBackup != nil { schedule(after: .seconds(90)) { self.failOverIfLostDiskLeftNoCandidate() } }
         invariantChecker.beginConvergenceChecks(self)
     }
 }

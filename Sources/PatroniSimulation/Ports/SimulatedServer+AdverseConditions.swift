@@ -17,9 +17,10 @@ extension SimulatedServer {
     var replayTime: Duration { simulatesLoginAndReplayFaults ? world.members[member].replayDuration : .zero }
     var isPromoting: Bool { world.postgresServers[id].phase.isPromoting }
 
-    /// The model's status, adjusted for a rejected login and for the progress of a long replay.
+    /// The model's status, adjusted for a missing snapshot, for a rejected login and for the progress of a long replay.
     var status: ServerStatus {
         let status = world.postgresServers.status(of: id)
+        if status == .starting, let server = probeSnapshotWait() { return .running(server) }
         guard case .running(var running) = status else { return status }
         if rejectsLogins { running.loginRefusal = Self.simulatedLoginRefusal }
         if isPromoting, case .standby(var progress) = running.recovery, let end = world.members[member].replayEndTime,

@@ -44,7 +44,10 @@ extension SimulatedServer {
         return true
     }
 
+    func canCloneWithoutLeader() async -> Bool { world.repositoryBackup != nil }
+
     func clone(from source: Member?) async throws(JobFailure) {
+        if source == nil, let backup = world.repositoryBackup { return try await restore(backup) }
         guard let source, let from = world.postgresServers.server(named: source.name) else {
             throw JobFailure("there is no member to copy from, and no replica method that works without")
         }
@@ -54,6 +57,17 @@ extension SimulatedServer {
     func clone(from remote: StandbyClusterSource) async throws(JobFailure) {
         guard let from = server(of: remote) else { throw JobFailure("there is no server to copy from") }
         try await takeBaseBackup(from: from)
+    }
+
+    private func restore(_ backup: ModelDataDirectory) async throws(JobFailure) {
+        guard await cancellableDelay(.seconds(1)...(.seconds(12))), !isDiskStalled else {
+            throw JobFailure("the backup was not restored")
+        }
+        try withPostgresServers { fleet throws(ModelFailure) in
+            try fleet.replaceData(on: id, with: backup, at: world.now)
+        }
+        world.members[member].isUnconfirmedClone = true
+        log("the backup is restored from the repository")
     }
 
     /// Takes a base backup and waits for it. Cancelling the task aborts the backup, but an agent crash does not.
@@ -84,10 +98,20 @@ extension SimulatedServer {
         guard await cancellableDelay(.milliseconds(30)...(.milliseconds(300))), let other else {
             return .comparisonFailed("called off")
         }
+        guard await waitForSingleUserRecovery() else { return .comparisonFailed("called off") }
         if isDiskStalled { return .comparisonFailed("the control data can't be read") }
         let found = world.postgresServers.divergence(of: id, from: other, at: world.now)
         log("compared with \(world.postgresServers[other].name): \(JobOutcome.divergenceChecked(found).text)")
         return found
+    }
+
+    /// Waits for as long as a fault delays the crash recovery of a stopped primary. Returns false if cancelled.
+    private func waitForSingleUserRecovery() async -> Bool {
+        let server = world.postgresServers[id]
+        guard let span = world.members[member].crashRecoveryDuration, !server.hasPostmaster, let files = server.files,
+            files.state.wasPrimary, files.state.isUnclean, !files.hasBackupLabel
+        else { return true }
+        return await cancellableDelay(span...span)
     }
 
     func rewind(from leader: Member) async -> RewindOutcome {

@@ -30,13 +30,14 @@ extension SimulatedServer {
         case .standby(let upstream): role = .standby(of: server(for: upstream))
         }
         try checkJobToken(asPrimary: role == .primary)
-        if role == .primary { world.invariantChecker.operationCheck.checkNewPrimary(id, world) }
+        if role == .primary { world.invariantChecker.checkNewPrimary(id, world) }
         try await launch(role, timeout: timeout)
     }
 
     private func launch(_ role: ServerRole, timeout: Duration) async throws(JobFailure) {
         let isCrashed = world.postgresServers[id].files?.state.isUnclean ?? false
-        let takes = world.randomStartDuration(afterCrash: isCrashed)
+        let slowRecovery = isCrashed ? world.members[member].crashRecoveryDuration : nil
+        let takes = slowRecovery ?? world.randomStartDuration(afterCrash: isCrashed)
         if role != .primary {
             agentProcess.synchronousSettings.recordReplicaStart(agentProcess.clusterSettings)
             if world.postgresServers[id].files?.hasBackupLabel == true {
@@ -58,7 +59,7 @@ extension SimulatedServer {
         _ = await waitUntil(deadline) {
             switch world.postgresServers[id].phase {
             case .starting: false
-            default: true
+            default: !world.postgresServers[id].isAwaitingSnapshot || probeSnapshotWait() != nil
             }
         }
         if agentProcess.isDead { throw JobFailure("the agent is gone") }
@@ -109,6 +110,7 @@ extension SimulatedServer {
 
     /// The model's regular shutdown terminates no WAL sender either.
     func stopKeepingWALSenders() async throws(JobFailure) { try await stop(.fast, by: nil) }
+    func stopKeepingWALSenders(of members: [MemberName]) async throws(JobFailure) { try await stopKeepingWALSenders() }
 
     func terminateWALSenders(of members: [MemberName]) async {
         if agentProcess.isDead { return }

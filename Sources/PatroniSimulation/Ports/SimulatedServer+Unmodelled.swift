@@ -20,7 +20,6 @@ extension SimulatedServer {
     func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamingFailure? { nil }
     func invalidateDataDirectory() async throws(JobFailure) { try await removeDataDirectory() }
     func cloneByBaseBackup(of leader: Member) async throws(JobFailure) { try await clone(from: leader) }
-    func canCloneWithoutLeader() async -> Bool { false }
     func copySlots(
         _ names: [String], from leader: Member, following upstream: Upstream
     ) async throws(JobFailure) { throw JobFailure("logical slots can't be copied here") }

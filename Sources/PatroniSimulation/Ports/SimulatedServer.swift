@@ -104,6 +104,10 @@ struct SimulatedServer: AllServerCapabilities {
     func readStatusForRESTAPI(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerStatusQueryResult {
         let asked = world.members[member].clock.localTime(atGlobal: world.now)
         let status = await observe(leaderTimeline: leaderTimeline, by: deadline).status
+        if world.postgresServers[id].isAwaitingSnapshot {
+            return ServerStatusQueryResult(
+                status: .unresponsive("the database system is starting up"), requestedAt: asked)
+        }
         return ServerStatusQueryResult(status: rejectsLogins ? nil : status, requestedAt: asked)
     }
 

@@ -82,7 +82,7 @@ extension ModelPostgresServers {
 
     /// Returns whether `server` is accepting connections and can be reached from the host of `other`.
     package func isReachable(_ server: ServerID, from other: ServerID) -> Bool {
-        servers[server.index].phase.acceptsConnections && !servers[server.index].isFrozen
+        servers[server.index].acceptsConnections && !servers[server.index].isFrozen
             && (server == other || areLinked(server.index, other.index))
     }
 
@@ -154,6 +154,7 @@ extension ModelPostgresServers {
     private mutating func localPosition(_ index: Int) -> LocalWALEnd? {
         guard let files = servers[index].files else { return nil }
         if case .standby = servers[index].phase {
+            if servers[index].isAwaitingSnapshot { return LocalWALEnd(controlData(of: files)) }
             return servers[index].isFrozen ? nil : .standby(files.wal.timeline, replayed: files.replayed)
         }
         guard servers[index].phase == .stopped else { return nil }
@@ -174,7 +175,7 @@ extension ModelPostgresServers {
             servers[index].ownPromotionID = writer
         }
         servers[index].files?.replayed = files.wal.end
-        writeCheckpoint(index)
+        writeShutdownCheckpoint(index)
         servers[index].files?.state = .shutDown
         return true
     }

@@ -135,7 +135,9 @@ extension ModelPostgresServers {
     }
 
     private mutating func replayWAL(on index: Int) {
-        if servers[index].replay(), servers[index].phase == .recoveringUntilConsistent { becomeConsistent(index) }
+        guard servers[index].replay() else { return }
+        if servers[index].phase == .recoveringUntilConsistent { becomeConsistent(index) }
+        if servers[index].isAwaitingSnapshot { servers[index].isAwaitingSnapshot = endsInBatch(index) }
     }
 
     /// Delivers the replicas' feedback to their upstream.

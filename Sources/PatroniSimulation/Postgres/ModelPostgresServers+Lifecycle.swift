@@ -50,6 +50,7 @@ extension ModelPostgresServers {
         guard asPrimary else {
             servers[index].receiver.state = .idle(firstTry: now)
             servers[index].phase = .recoveringUntilConsistent
+            servers[index].isAwaitingSnapshot = endsInBatch(index)
             updateUpstreamFirstOrder()
             servers[index].files?.replayed = files.wal.end
             becomeConsistent(index)
@@ -62,7 +63,7 @@ extension ModelPostgresServers {
             beginWALBranch(index, files.wal.timeline)
         }
         servers[index].phase = .primary
-        if files.state == .inCrashRecovery { writeCheckpoint(index) }
+        if files.state == .inCrashRecovery { writeShutdownCheckpoint(index) }
         servers[index].files?.state = .inProduction
         updateUpstreamFirstOrder()
     }
@@ -94,6 +95,7 @@ extension ModelPostgresServers {
         let next = servers[index].newestTimeline.next
         beginWALBranch(index, max(next, servers[index].claimedTimeline ?? next))
         servers[index].phase = .primary
+        servers[index].isAwaitingSnapshot = false
         servers[index].upstream = nil
         servers[index].files?.replayed = files.wal.end
         servers[index].files?.state = .inProduction
@@ -152,7 +154,7 @@ extension ModelPostgresServers {
     mutating func finishShutdownCheckpoint(_ index: Int) {
         guard case .stopping(let wasPrimary, _) = servers[index].phase else { return }
         if wasPrimary {
-            writeCheckpoint(index)
+            writeShutdownCheckpoint(index)
             servers[index].files?.state = .shutDown
             servers[index].phase = .waitingForWALSendersToFinish
         } else {
@@ -165,6 +167,7 @@ extension ModelPostgresServers {
     /// Terminates the server immediately, whatever its phase, without modifying its data directory.
     mutating func terminate(_ index: Int) {
         servers[index].phase = .stopped
+        servers[index].isAwaitingSnapshot = false
         servers[index].pendingStop = nil
         servers[index].receiver.state = .idle(firstTry: now)
         servers[index].receiver.bufferedWAL = nil
@@ -207,12 +210,18 @@ extension ModelPostgresServers {
     /// Writes a checkpoint on a primary or a restartpoint on a replica. Returns false if nothing can be written.
     package mutating func checkpoint(_ id: ServerID, at moment: Moment) -> Bool {
         advance(to: moment)
-        guard servers[id.index].phase.acceptsConnections, servers[id.index].canWriteToDisk else { return false }
+        guard servers[id.index].acceptsConnections, servers[id.index].canWriteToDisk else { return false }
         if servers[id.index].phase == .primary { writeCheckpoint(id.index) } else { writeRestartPoint(id.index) }
         return true
     }
 
-    mutating func writeCheckpoint(_ index: Int) {
+    /// Writes the checkpoint that ends a shutdown or a crash recovery, at which no transaction is running.
+    mutating func writeShutdownCheckpoint(_ index: Int) {
+        writeCheckpoint(index)
+        closeBatch(index)
+    }
+
+    private mutating func writeCheckpoint(_ index: Int) {
         guard let log = servers[index].files?.wal else { return }
         servers[index].files?.checkpoint = log.end
         servers[index].files?.checkpointTimeline = log.timeline

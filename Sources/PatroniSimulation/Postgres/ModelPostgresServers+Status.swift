@@ -27,7 +27,7 @@ extension ModelPostgresServers {
         let server = servers[id.index]
         guard server.hasPostmaster, let files = server.files else { return .stopped }
         if server.isFrozen { return .unresponsive("no answer in time") }
-        guard server.phase.acceptsConnections else { return .starting }
+        guard server.acceptsConnections else { return .starting }
         let recovery: RunningServer.RecoveryState =
             server.phase == .primary ? .primary(position: server.walEnd) : .standby(progress(of: id.index, files))
         return .running(
@@ -63,7 +63,7 @@ extension ModelPostgresServers {
     /// Returns the connected replicas, or nil if the server does not respond.
     package func replicationStatuses(of id: ServerID) -> [ModelReplicationStatus]? {
         let server = servers[id.index]
-        guard server.phase.acceptsConnections, !server.isFrozen else { return nil }
+        guard server.acceptsConnections, !server.isFrozen else { return nil }
         let words =
             server.phase == .primary ? server.syncRule.syncStates(server.senders) : server.senders.map { _ in "async" }
         return zip(server.senders, words).map { sender, word in

@@ -35,7 +35,7 @@ extension ModelPostgresServers {
     /// Returns the replica's upstream if it is reachable and has the same system identifier.
     private func reachableUpstream(_ index: Int) -> Int? {
         guard let source = servers[index].upstream?.index, source != index, servers[index].phase.hasReceiver,
-            servers[source].phase.acceptsConnections, !servers[source].isFrozen, !servers[index].isFrozen,
+            servers[source].acceptsConnections, !servers[source].isFrozen, !servers[index].isFrozen,
             areLinked(index, source), let mine = servers[index].files, let theirs = servers[source].files,
             mine.systemIdentifier == theirs.systemIdentifier
         else { return nil }
@@ -173,7 +173,7 @@ extension ModelPostgresServers {
     package mutating func setSlots(_ desired: [(name: String, member: MemberName)], on id: ServerID, at moment: Moment)
     {
         advance(to: moment)
-        guard servers[id.index].phase.acceptsConnections, servers[id.index].canWriteToDisk else { return }
+        guard servers[id.index].acceptsConnections, servers[id.index].canWriteToDisk else { return }
         let index = id.index
         servers[index].slots.removeAll { slot in !desired.contains { $0.name == slot.name } }
         for (name, member) in desired where !servers[index].slots.contains(where: { $0.name == name }) {

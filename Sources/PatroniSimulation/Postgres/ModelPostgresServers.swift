@@ -31,6 +31,7 @@ package struct ModelPostgresServers: Sendable {
     /// The violations in which a replica would have appended diverged WAL to its own, because the timeline IDs and LSNs
     /// matched.
     package internal(set) var mixedWALEvents: [ModelWALMixingEvent] = []
+    var batches: [ModelBatch] = []
     var connectionCount = 0
     var databaseCount = 0
     /// The server indexes, ordered so that each upstream precedes its replicas.

@@ -71,7 +71,7 @@ package enum ServerPhase: Sendable, Hashable {
     /// The shutdown checkpoint is written, and the server is waiting for all streaming replicas to receive it.
     case waitingForWALSendersToFinish
 
-    /// Whether the server accepts connections.
+    /// Whether a server in this phase accepts connections, unless it is waiting for a snapshot.
     package var acceptsConnections: Bool {
         switch self {
         case .standby, .promoting, .primary: true
@@ -152,6 +152,9 @@ package struct ModelServer: Sendable {
     var receptionRate: UInt64?
     /// The LSN that the replica reports as replayed while replay is stalled.
     var replayStalledAt: LSN?
+    /// Whether the replica has replayed no complete snapshot of the running transactions since its start. It streams
+    /// and can be promoted, but accepts no connections.
+    package internal(set) var isAwaitingSnapshot = false
     /// The timeline ID that the agent reserved for the promotion in progress.
     var claimedTimeline: Timeline?
     package internal(set) var upstream: ServerID?
@@ -195,6 +198,7 @@ package struct ModelServer: Sendable {
     /// The newest timeline that the server has seen.
     var newestTimeline: Timeline { files.map { max($0.newestTimelineWithHistoryFile, $0.wal.timeline) } ?? Timeline(1) }
     package var hasPostmaster: Bool { phase != .stopped }
+    package var acceptsConnections: Bool { phase.acceptsConnections && !isAwaitingSnapshot }
     /// Whether the server can write to its disk.
     var canWriteToDisk: Bool { !isFrozen && !isDiskStalled }
 
