@@ -3,6 +3,7 @@ from __future__ import annotations
 
 import shutil
 import signal
+import subprocess
 
 from . import Failed
 from .ports import free_port
@@ -94,6 +95,25 @@ postgresql:
             self.agent = self.cluster.spawn(self.log, self.cluster.dir / 'bin/patroni', self.dir / 'patroni.yml',
                                             env=self.cluster.minimal_environment | self.environment)
             self.may_be_dead = False
+
+    def terminate(self) -> None:
+        """Send SIGTERM to the agent without waiting for it to exit."""
+        self.may_be_dead = True
+        self.process.terminate()
+
+    def wait_for_exit(self, timeout: float) -> None:
+        """Require that the agent exits with status 0 within `timeout` seconds."""
+        try:
+            status = self.process.wait(timeout)
+        except subprocess.TimeoutExpired:
+            raise Failed(f'the agent of {self.name} did not exit within {timeout} s') from None
+        if status:
+            raise Failed(f'the agent of {self.name} exited with status {status}')
+
+    def stop(self, timeout: float = 60) -> None:
+        """Shut down the agent and PostgreSQL cleanly."""
+        self.terminate()
+        self.wait_for_exit(timeout)
 
     def kill_agent(self) -> None:
         self.may_be_dead = True

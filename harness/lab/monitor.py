@@ -2,7 +2,6 @@
 import argparse
 import json
 import re
-import subprocess
 import threading
 import time
 
@@ -166,14 +165,9 @@ class MonitoredCluster(Cluster):
         self.stopping.set()
         self.report('the end: SIGTERM to all agents')
         for member in self.members.values():
-            member.may_be_dead = True
-            member.process.terminate()
+            member.terminate()
         for member in self.members.values():
-            try:
-                if status := member.process.wait(40):
-                    raise Failed(f'the agent of {member.name} ended with {status}')
-            except subprocess.TimeoutExpired:
-                raise Failed(f'the agent of {member.name} does not end') from None
+            member.wait_for_exit(40)
         # A fencer exits shortly after its agent.
         deadline = time.monotonic() + 3
         while left := [line for line in map(command_line, process_table())

@@ -39,12 +39,6 @@ class BackupMember(Member):
         """Run patronictl and return its output."""
         return self.run(self.cluster.dir / 'bin/patronictl', '-c', self.dir / 'patroni.yml', *arguments).stdout
 
-    def stop(self) -> None:
-        self.may_be_dead = True
-        self.process.terminate()
-        if status := self.process.wait(60):
-            raise Failed(f'the agent of {self.name} ended with {status}')
-
     def is_streaming(self) -> bool:
         status, body = self.request('patroni')
         state = json.loads(body) if status else {}

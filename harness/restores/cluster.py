@@ -52,10 +52,10 @@ class RestorableCluster(Cluster):
         primary, (replica,) = self.wait_until_healthy(), self.replicas()
         (end,) = primary.sql('SELECT pg_current_wal_flush_lsn()')
         self.until('the replica has caught up', lambda: replica.sql(f"SELECT 1 WHERE pg_last_wal_replay_lsn() >= '{end}'"))
-        self._stop(replica)
+        replica.stop(240)
         (first,) = primary.sql('SELECT pg_walfile_name(pg_current_wal_insert_lsn())')
         primary.sql(statement)
-        self._stop(primary)
+        primary.stop(240)
         delayed = [path for path in self.dir.glob(f'repository/archive/*/*/{first[:8]}*/*-*') if path.name >= first]
         if not delayed:
             raise Failed(f'{primary.name} did not archive {first} during its shutdown')
@@ -69,12 +69,6 @@ class RestorableCluster(Cluster):
         for path in delayed:
             (self.dir / path.name).rename(path)
         primary.start()
-
-    @staticmethod
-    def _stop(member: Member) -> None:
-        member.may_be_dead = True
-        member.process.terminate()
-        member.process.wait(240)
 
     @contextmanager
     def _changing_dcs(self) -> Iterator[sqlite3.Connection]:
