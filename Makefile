@@ -75,9 +75,11 @@ test-machines: release ## test init, join, leave and node failures on clean Debi
 build-tests: ## debug build of everything
 	$(SWIFT_BUILD) --build-tests
 
+# All test processes and the soak test share one installation of Patroni.
+test soak: export PATRONI_TEST_VENV ?= /var/tmp/python-patroni
+
 # The tests of patronictl do not share a process with the simulator's, which keep all threads busy and can make the embedded store
-# time out. All processes share one installation of Patroni.
-test: export PATRONI_TEST_VENV ?= /var/tmp/python-patroni
+# time out.
 test: install-dependencies test-lab build-tests ## run the unit and integration tests, with real PostgreSQL, DCS servers and Patroni
 	@scripts/install-consul
 	@scripts/install-zookeeper
@@ -102,8 +104,8 @@ test-restores: install-dependencies build ## random restores with Debian's oldes
 	done
 
 soak: install-dependencies release ## real clusters under random, overlapping faults (root; SOAK='--hours 3', OLD=DIR; docs/dev/soak.md)
-	@scripts/python-patroni /var/tmp/python-patroni
-	scripts/soak run --build dist --patroni /var/tmp/python-patroni/bin $(if $(OLD),--previous $(OLD)) $(SOAK) \
+	@scripts/python-patroni $(PATRONI_TEST_VENV)
+	scripts/soak run --build dist --patroni $(PATRONI_TEST_VENV)/bin $(if $(OLD),--previous $(OLD)) $(SOAK) \
 	    --newest-postgres "$$(scripts/install-postgres 18 $${FOLDER:-/var/tmp/postgres-versions}/18)"
 
 # Each history runs on one thread, so exclusivity checks are off. The debug build of the tests has them.
