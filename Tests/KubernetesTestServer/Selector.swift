@@ -63,7 +63,8 @@ struct Selector: Sendable, Hashable {
         return (parts + [part]).map { $0.trimmed }.filter { !$0.isEmpty }
     }
 
-    // A literal is compiled each time it is evaluated. Matching does not change a regular expression.
+    // A literal is compiled each time it is evaluated. Sharing is safe, because the only mutable state of a
+    // `Regex` is its compiled program, which it caches atomically.
     nonisolated(unsafe) private static let setPattern = #/([^\s=!,()]+)\s+(in|notin)\s*\(([^()]*)\)/#
     nonisolated(unsafe) private static let equalityPattern = #/([^\s=!,()]+)\s*(==?|!=)\s*([^\s=!,()]*)/#
 

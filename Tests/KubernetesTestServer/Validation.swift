@@ -46,7 +46,8 @@ enum Validation {
         '([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]')
         """
 
-    // A literal is compiled each time it is evaluated. Matching does not change a regular expression.
+    // A literal is compiled each time it is evaluated. Sharing is safe, because the only mutable state of a
+    // `Regex` is its compiled program, which it caches atomically.
     nonisolated(unsafe) private static let subdomainPattern =
         #/[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/#
     nonisolated(unsafe) private static let namePattern = #/([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]/#
