@@ -1,0 +1,66 @@
+// Strict mode with a standby that streams although its agent does not report it as running.
+
+import PatroniClusterModel
+import TestSupport
+import Testing
+
+extension IntegrationTests {
+    @Suite("Edges: streaming standby that is not reported as running", .serialized, .edge) struct EdgeStartingStandby {
+        private func withStrictPair(
+            mode: String, _ body: (TestCluster, _ primary: TestMember, _ standby: TestMember) async throws -> Void
+        ) async throws {
+            var options = ClusterOptions()
+            options.dynamic += ["synchronous_mode: \(mode)", "synchronous_mode_strict: true"]
+            let ours = try await Lab.shared.value.ours
+            try await TestCluster.with(.etcd3, members: [ours, ours], options: options) { cluster in
+                try await waitForListedStandbys(1, in: cluster)
+                try await cluster.members[0].sql("CREATE TABLE t (n int)")
+                try await body(cluster, cluster.members[0], cluster.members[1])
+            }
+        }
+
+        private func waitForListedStandbys(_ count: Int, in cluster: TestCluster) async throws {
+            try await eventually("/sync lists \(count) standbys", within: .seconds(60)) {
+                SyncState(stored: try await cluster.key("sync"), version: nil).standbys.count == count ? true : nil
+            }
+        }
+
+        @Test(arguments: ["true", "quorum"])
+        func `a restarted standby that waits for a snapshot confirms commits`(mode: String) async throws {
+            try await withStrictPair(mode: mode) { cluster, primary, standby in
+                let savepoints = String(repeating: "SAVEPOINT s; INSERT INTO t VALUES (0);", count: 70)
+                let script =
+                    "\(primary.lab.postgresPrograms)/psql -X '\(TestMember.conninfo([primary.postgresPort]))' "
+                    + "-c 'BEGIN; \(savepoints) SELECT pg_sleep(200)'"
+                let batch = Task { try await Shell.run(script, seconds: 210) }
+                defer { batch.cancel() }
+                try await eventually("the transaction is open") {
+                    try await primary.sql("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'") == "1"
+                        ? true : nil
+                }
+                try await primary.sql("CHECKPOINT")
+                try await primary.sql("SET synchronous_commit = remote_apply; INSERT INTO t VALUES (1)")
+                try await standby.sql("CHECKPOINT")
+                try await standby.stop()
+                try await waitForListedStandbys(0, in: cluster)
+
+                try standby.start()
+                try await waitForListedStandbys(1, in: cluster)
+                try await primary.sql("INSERT INTO t VALUES (2)")
+                await #expect(throws: (any Error).self) { try await standby.sql("SELECT 1") }
+            }
+        }
+
+        @Test func `a standby whose agent is down confirms commits`() async throws {
+            try await withStrictPair(mode: "true") { cluster, primary, standby in
+                try await standby.killAgent()
+                try await waitForListedStandbys(0, in: cluster)
+                // The leader changes synchronous_standby_names, if at all, directly after /sync.
+                try await Task.sleep(for: .seconds(3))
+                try await primary.sql("INSERT INTO t VALUES (1)")
+                try standby.start()
+                try await waitForListedStandbys(1, in: cluster)
+            }
+        }
+    }
+}
