@@ -127,7 +127,7 @@ extension KubernetesDCS {
     /// Endpoints repeatedly.
     func detectMisroutedEndpoints(_ object: KubernetesObject, _ resource: KubernetesResource) {
         let lock = KubernetesObjectID(resource: resource, name: object.name)
-        guard !isControlClient, resource == .endpoints, lock == names.mainLock || lock == names.legacyLock,
+        guard !isControlClient, !isClosed, resource == .endpoints, lock == names.mainLock || lock == names.legacyLock,
             LeaderRecord(object.annotations).leader == member.text, subsets(lock, over: object) != nil,
             endpointsLastFoundMisroutedAt.map({ time.now - $0 >= .seconds(1) }) ?? true
         else { return }
@@ -162,6 +162,27 @@ extension KubernetesDCS {
             if lock.resource == .endpoints, found.subsets?.array?.isEmpty == false { write.subsets = [] }
             return .write(write)
         }
+    }
+
+    /// Stops routing clients to this member, which exits without releasing the leader lock. The next renewal restores
+    /// the address.
+    func withdrawAddress(by deadline: Moment) async {
+        if lockHolder == member.text { await emptyEndpointSlices(by: deadline) }
+        for lock in [names.mainLock, names.legacyLock].compactMap({ $0 }) where lock.resource == .endpoints {
+            guard routesToThisMember(cached(lock)) else { continue }
+            let outcome = await readModifyWrite(lock, by: deadline) { found, _ in
+                routesToThisMember(found)
+                    ? .write(KubernetesWrite(objectID: lock, annotations: [], subsets: [])) : .finish(.written(nil))
+            }
+            if case .unknown(let failure) = outcome {
+                logger.warning("could not remove this pod's address from Endpoints \"\(lock.name)\": \(failure)")
+            }
+        }
+    }
+
+    private func routesToThisMember(_ endpoints: KubernetesObject?) -> Bool {
+        guard let endpoints else { return false }
+        return LeaderRecord(endpoints.annotations).leader == member.text && endpoints.subsets?.array?.isEmpty == false
     }
 
     // MARK: Other annotations of the leader object

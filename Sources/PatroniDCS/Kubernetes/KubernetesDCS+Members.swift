@@ -13,6 +13,8 @@ extension KubernetesDCS {
     /// pod lost or terminating, this method also writes a periodic heartbeat. Without the heartbeat, other members
     /// would treat this member as dead.
     func publishMember(_ value: JSONObject, by deadline: Moment) async -> WriteOutcome {
+        let state = value["state"]?.string.flatMap(MemberState.init)
+        isPublishedAsStopped = [.stopped, .crashed, .startFailed].contains(state)
         await ensureConfigurationService(by: deadline)
         let isLeader = lockHolder == member.text
         let labels = podLabels.desired(for: value, isLeader: isLeader)

@@ -47,6 +47,8 @@ actor KubernetesDCS: DCSClient {
     var lastReportedKeys: [String: StoredKey]?
     var lockExpiryTimer: Task<Void, Never>?
     var isClosed = false
+    /// Whether the last status of this member shows that PostgreSQL is not running.
+    var isPublishedAsStopped = false
     /// When the leader's Endpoints were last found to point to another address while this member was the leader.
     var endpointsLastFoundMisroutedAt: Moment?
 
@@ -100,6 +102,7 @@ actor KubernetesDCS: DCSClient {
         for stream in watches.values { stream.task.cancel() }
         watches = [:]
         changeContinuation.finish()
+        if isPublishedAsStopped { await withdrawAddress(by: time.now + .seconds(3)) }
         await gateway.close()
     }
 
