@@ -8,7 +8,7 @@ import PatroniSupport
 import SystemPackage
 
 extension ModelServer {
-    func stopKeepingWALSenders() async throws(JobFailure) { try await stop(.fast, by: nil) }
+    func stopKeepingWALSenders(of members: [MemberName]) async throws(JobFailure) { try await stop(.fast, by: nil) }
     func terminateWALSenders(of members: [MemberName]) async {}
     func confirmClone(by deadline: Moment) async -> Bool { true }
     func suspend() async {}

@@ -96,7 +96,7 @@ import Testing
 
     @Test func `the shutdown for a handover terminates no WAL sender by its process title`() {
         var stop = StopSupervisionTests.supervision()
-        stop.keepsWALSenders = true
+        stop.consumers = [:]
         let steps = StopSupervisionTests.steps(&stop, seconds: 0...120) { _ in
             StopSupervision.ProcessSnapshot(
                 controlFileState: .inProduction, walSenders: [StopSupervisionTests.stuck, StopSupervisionTests.quiet])

@@ -10,7 +10,8 @@ import PatroniSupport
 /// written, the senders deliver it, the archiver finishes, and the postmaster exits. A sender whose replica is
 /// unreachable blocks this until `wal_sender_timeout` (60 s). Meanwhile the primary serves no clients but keeps the
 /// leader lock, so no other member takes over. The process title does not show whether a receiver is dead or slow, so
-/// stalled senders are terminated only if the server remains the source of that WAL, as in a restart.
+/// a member's stalled sender is terminated only if the server remains the source of that WAL, as in a restart. A client
+/// that responds to keepalives but does not confirm the last LSN blocks the shutdown without any timeout.
 package struct StopSupervision: Sendable, Hashable {
     /// A snapshot of the server's processes.
     package struct ProcessSnapshot: Sendable, Hashable {
@@ -46,10 +47,13 @@ package struct StopSupervision: Sendable, Hashable {
         package var pid: Int32
         /// The LSN that has been sent, according to the process title.
         package var sentLSN: LSN?
+        /// Nil if it was not measured, or if the client uses a Unix socket.
+        package var traffic: SenderTraffic?
 
-        package init(pid: Int32, sentLSN: LSN?) {
+        package init(pid: Int32, sentLSN: LSN?, traffic: SenderTraffic? = nil) {
             self.pid = pid
             self.sentLSN = sentLSN
+            self.traffic = traffic
         }
     }
 
@@ -92,8 +96,9 @@ package struct StopSupervision: Sendable, Hashable {
     package var clientTimeout: Duration
     /// How long the shutdown can take after the checkpointer's last write. It is derived from the start timeout.
     package var overallTimeout: Duration
-    /// Whether no WAL sender is terminated, because its receiver cannot get the remaining WAL later.
-    package var keepsWALSenders = false
+    /// Set for a handover, after which the receivers cannot get the remaining WAL from this server. Only the WAL
+    /// senders with these PIDs can then be terminated.
+    package var consumers: [Int32: ReplicationConsumer]?
     private var immediateShutdownSince: Moment?
     private var walSenderProgress: [Int32: WALSenderProgress] = [:]
     private var isShutdownCheckpointWritten = false
@@ -110,6 +115,7 @@ package struct StopSupervision: Sendable, Hashable {
 
     private struct WALSenderProgress: Sendable, Hashable {
         var position: LSN?
+        var traffic: SenderTraffic?
         var since: Moment
         var signalledAt: Moment?
     }
@@ -140,8 +146,8 @@ package struct StopSupervision: Sendable, Hashable {
         }
         // Keep waiting while clients are disconnecting or the shutdown checkpoint is being written. The duration of the
         // checkpoint depends on the disk.
-        if keepsWALSenders || snapshot.clientCount > 0 || snapshot.controlFileState == .shuttingDown { return .wait }
-        let stuck = stalledWALSenderPIDs(in: snapshot, at: now).filter { pid in
+        if snapshot.clientCount > 0 || snapshot.controlFileState == .shuttingDown { return .wait }
+        let stuck = stalledWALSenderPIDs(at: now).filter { pid in
             walSenderProgress[pid]?.signalledAt.map { now - $0 >= Self.resignalInterval } ?? true
         }
         for pid in stuck { walSenderProgress[pid]?.signalledAt = now }
@@ -188,23 +194,31 @@ package struct StopSupervision: Sendable, Hashable {
         walSenderProgress = [:]
         for sender in snapshot.walSenders {
             let last = known[sender.pid]
-            let hasMoved = last == nil || last?.position != sender.sentLSN
+            let hasDeliveredData = last?.traffic.flatMap { sender.traffic?.hasDeliveredData(since: $0) } == true
+            let hasMoved = last == nil || last?.position != sender.sentLSN || hasDeliveredData
             walSenderProgress[sender.pid] = WALSenderProgress(
-                position: sender.sentLSN, since: hasMoved ? now : last.map(\.since) ?? now,
+                position: sender.sentLSN, traffic: sender.traffic, since: hasMoved ? now : last.map(\.since) ?? now,
                 signalledAt: last?.signalledAt)
         }
     }
 
-    /// Returns the PIDs of the stalled WAL senders to terminate. Before the shutdown checkpoint, the lagging senders
-    /// are selected first, and the other stalled senders only if the shutdown stays blocked. After the checkpoint,
-    /// every stalled sender is selected.
-    private func stalledWALSenderPIDs(in snapshot: ProcessSnapshot, at now: Moment) -> [Int32] {
-        guard now - lastShutdownProgressAt >= Self.stallTimeout else { return [] }
-        let still = walSenderProgress.filter { now - max($0.value.since, lastShutdownProgressAt) >= Self.stallTimeout }
-        if isShutdownCheckpointWritten { return still.keys.sorted() }
-        if now - lastShutdownProgressAt >= Self.stallTimeout * 3 { return still.keys.sorted() }
+    /// Returns the PIDs of the stalled WAL senders to terminate. Before the shutdown checkpoint, only the senders that
+    /// can delay it are selected. Except in a handover, the other stalled senders follow if the shutdown stays blocked.
+    private func stalledWALSenderPIDs(at now: Moment) -> [Int32] {
         let furthest = walSenderProgress.values.compactMap(\.position).max() ?? .zero
-        return still.filter { ($0.value.position ?? .zero) < furthest }.keys.sorted()
+        return walSenderProgress.filter { pid, sender in
+            let stalledFor = now - max(sender.since, lastShutdownProgressAt)
+            guard let consumers else {
+                // The title of a logical sender has no LSN.
+                let isLagging = sender.position.map { $0 < furthest } ?? true
+                let isBlocked = now - lastShutdownProgressAt >= Self.stallTimeout * 3
+                return stalledFor >= Self.stallTimeout && (isShutdownCheckpointWritten || isLagging || isBlocked)
+            }
+            guard let consumer = consumers[pid] else { return false }
+            return stalledFor >= consumer.stallTimeout(isTrafficVisible: sender.traffic != nil)
+                && (isShutdownCheckpointWritten
+                    || consumer.blocksCheckpoint(sentLSN: sender.position, furthestSentLSN: furthest))
+        }.keys.sorted()
     }
 }
 

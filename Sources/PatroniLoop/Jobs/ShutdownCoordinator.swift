@@ -171,7 +171,7 @@ final class ShutdownCoordinator {
                 handover.startTerminatingStalledSenders(in: $0, isolation: isolation)
             }
             defer { supervision?.cancel() }
-            try await postmaster.stopKeepingWALSenders()
+            try await postmaster.stopKeepingWALSenders(of: observation.clusterForHandover?.members.map(\.name) ?? [])
         }
     }
 

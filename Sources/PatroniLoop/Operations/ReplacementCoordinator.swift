@@ -79,7 +79,7 @@ final class ReplacementCoordinator<Plan: ReplacementPlan> {
             guard stored.canSwitch(to: await replacer.stagingState()) else { throw JobFailure("no data is staged") }
         case .prepareStop: try await replacer.prepareStop()
         // pg_upgrade migrates a logical slot only if its consumer has received all WAL.
-        case .stopPrimary where Plan.kind == .upgrade: try await postmaster.stopKeepingWALSenders()
+        case .stopPrimary where Plan.kind == .upgrade: try await postmaster.stopKeepingWALSenders(of: plans.memberNames)
         case .stopPrimary: try await postmaster.stop(.fast, by: nil)
         case .convert:
             next = try await perform(for: &stored) { [replacer, plan = stored] _ throws(JobFailure) in

@@ -25,6 +25,8 @@ final class ReplacementPlanClient<Plan: ReplacementPlan> {
         )
     }
 
+    var memberNames: [MemberName] { cluster.lastKnown?.members.map(\.name) ?? [] }
+
     private var me: MemberName { config.memberName }
     private var deadline: Moment { lease.dcsRequestDeadline() }
 

@@ -11,10 +11,11 @@ package protocol PostmasterControl: Sendable {
     func start(_ start: StartupRole, timeout: Duration) async throws(JobFailure)
     /// Stops the server and waits for it to exit. Stopping a stopped server succeeds.
     func stop(_ mode: StopMode, by deadline: Moment?) async throws(JobFailure)
-    /// Performs a fast shutdown that terminates no WAL sender, and waits for the server to exit. Use it if the receivers
-    /// cannot get the remaining WAL from this server later. PostgreSQL ends a dead connection after `wal_sender_timeout`.
-    func stopKeepingWALSenders() async throws(JobFailure)
-    /// During ``stopKeepingWALSenders()``, terminates the physical WAL senders of these members. A sender that has sent
+    /// Performs a fast shutdown that terminates no WAL sender of these members, and waits for the server to exit. Other
+    /// replication clients are disconnected only if they make no progress. Use it if the receivers cannot get the
+    /// remaining WAL from this server later. PostgreSQL ends a dead connection after `wal_sender_timeout`.
+    func stopKeepingWALSenders(of members: [MemberName]) async throws(JobFailure)
+    /// During ``stopKeepingWALSenders(of:)``, terminates the physical WAL senders of these members. A sender that has sent
     /// WAL since the previous call is spared.
     func terminateWALSenders(of members: [MemberName]) async
     /// Runs `CHECKPOINT` and waits for it to complete.

@@ -22,7 +22,7 @@ struct PostmasterController {
     private let launcher: ServerLauncher
     private let promotion: PromotionManager
     private let shutdown: ShutdownSupervisor
-    private let senders: MemberWALSenders
+    private let senders: WALSenderRegistry
     private let virtualIP: VirtualIPGuard?
 
     init(
@@ -40,7 +40,7 @@ struct PostmasterController {
         self.launcher = launcher
         self.promotion = promotion
         shutdown = ShutdownSupervisor(base)
-        senders = MemberWALSenders(base)
+        senders = WALSenderRegistry(base)
         virtualIP = base.virtualIP
     }
 
@@ -70,29 +70,39 @@ struct PostmasterController {
     }
 
     func stop(_ mode: StopMode, by deadline: Moment?) async throws(JobFailure) {
-        try await stop(mode, by: deadline, keepsWALSenders: false)
+        try await stop(mode, by: deadline, keepingWALSendersOf: nil)
     }
 
-    func stopKeepingWALSenders() async throws(JobFailure) { try await stop(.fast, by: nil, keepsWALSenders: true) }
+    func stopKeepingWALSenders(of members: [MemberName]) async throws(JobFailure) {
+        try await stop(.fast, by: nil, keepingWALSendersOf: members)
+    }
 
     func terminateWALSenders(of members: [MemberName]) async {
         if let postmaster = tracker.runningPostmaster { await senders.terminate(of: members, in: postmaster) }
     }
 
-    private func stop(_ mode: StopMode, by deadline: Moment?, keepsWALSenders: Bool) async throws(JobFailure) {
+    private func stop(_ mode: StopMode, by deadline: Moment?, keepingWALSendersOf members: [MemberName]?)
+        async throws(JobFailure)
+    {
         await adoptRunningServer(by: time.now + .seconds(2))
         guard let postmaster = tracker.postmaster else {
             if let error = tracker.postmasterLookupError { throw JobFailure("could not stop PostgreSQL: \(error)") }
             return
         }
         if mode != .immediate { await scripts.runBeforeStop(stopDeadline: deadline) }
-        if keepsWALSenders { await senders.refresh() }
+        var consumers: ShutdownSupervisor.Consumers?
+        if let members {
+            // If this cluster is becoming a standby cluster, a physical client can be the next primary.
+            consumers = await senders.refresh(members: members).filter {
+                $0.value.progress.isLogical || !instance.cluster.isStandbyCluster
+            }
+        }
         if let refusal = JobToken.current.reasonToAbort(at: time.now) {
             throw JobFailure("not stopping PostgreSQL: \(refusal)")
         }
         virtualIP?.serverWillStop()
         await connections.closeAll()
-        try await shutdown.shutDown(postmaster, mode, by: deadline, keepsWALSenders: keepsWALSenders)
+        try await shutdown.shutDown(postmaster, mode, by: deadline, consumers: consumers)
         tracker.recordStop()
         writer.forgetWrittenRecoverySettings()
     }

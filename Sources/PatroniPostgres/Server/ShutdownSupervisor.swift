@@ -11,6 +11,8 @@ import PatroniSupport
 /// Escalates from the requested shutdown mode to an immediate shutdown, and from there to SIGKILL.
 @PostgresActor
 struct ShutdownSupervisor {
+    typealias Consumers = [Int32: WALSenderRegistry.Consumer]
+
     /// The timeout for the immediate shutdown of a server that became a primary too late, for example after the lease
     /// expired. After this timeout, PostgreSQL is killed.
     static let latePrimaryShutdownTimeout: Duration = .seconds(1)
@@ -26,13 +28,14 @@ struct ShutdownSupervisor {
         log = base.log
     }
 
-    /// Shuts PostgreSQL down. Returns when the server has exited or has been sent SIGKILL.
-    func shutDown(_ server: Postmaster, _ mode: StopMode, by deadline: Moment?, keepsWALSenders: Bool = false)
+    /// Shuts PostgreSQL down. Returns when the server has exited or has been sent SIGKILL. If `consumers` is set, no
+    /// other WAL sender is terminated.
+    func shutDown(_ server: Postmaster, _ mode: StopMode, by deadline: Moment?, consumers: Consumers? = nil)
         async throws(JobFailure)
     {
         if try signal(server, mode) { return }
         guard mode == .immediate else {
-            return try await waitForExit(of: server, mode, by: deadline, keepsWALSenders: keepsWALSenders)
+            return try await waitForExit(of: server, mode, by: deadline, consumers: consumers)
         }
         // The wait runs in a separate task, because the server must exit even if the job is cancelled. In a cancelled task every
         // wait returns at once, so the server would be killed without a chance to exit.
@@ -68,7 +71,7 @@ struct ShutdownSupervisor {
     }
 
     private func waitForExit(
-        of server: Postmaster, _ mode: StopMode, by deadline: Moment?, keepsWALSenders: Bool = false
+        of server: Postmaster, _ mode: StopMode, by deadline: Moment?, consumers: Consumers? = nil
     )
         async throws(JobFailure)
     {
@@ -76,13 +79,14 @@ struct ShutdownSupervisor {
         // already running.
         let isPrimary = (try? await instance.controlDataReader.read(by: time.now + .seconds(1)))?.state == .inProduction
         var supervision = StopSupervision(mode, requestedAt: time.now, settings: instance.cluster, isPrimary: isPrimary)
-        supervision.keepsWALSenders = keepsWALSenders
-        var senderWarningDue: Moment? = keepsWALSenders ? time.now + StopSupervision.stallTimeout : nil
+        supervision.consumers = consumers?.mapValues(\.progress)
+        var senderWarningDue: Moment? = consumers != nil ? time.now + StopSupervision.stallTimeout : nil
         while !Task.isCancelled, deadline.map({ time.now < $0 }) ?? true {
             let next = time.now + Self.pollInterval
             if await server.process.waitForExit(by: min(deadline ?? next, next), time: time) { return }
             let control = try? await instance.controlDataReader.read(by: time.now + .seconds(1))
-            let snapshot = await server.observeShutdown(control?.state)
+            var snapshot = await server.observeShutdown(control?.state)
+            if let consumers { await addTraffic(of: consumers, to: &snapshot) }
             if let due = senderWarningDue, time.now >= due, control?.state != .shuttingDown,
                 !snapshot.walSenders.isEmpty
             {
@@ -93,9 +97,7 @@ struct ShutdownSupervisor {
             switch supervision.nextStep(for: snapshot, at: time.now) {
             case .wait: break
             case .terminateWALSenders(let senders):
-                log.warning(
-                    "terminating WAL senders \(senders): the shutdown is blocked by unreachable replicas"
-                )
+                await logTermination(of: senders, in: server, consumers: consumers)
                 await server.terminateSenders(senders)
             case .stopImmediately(let cause):
                 log.error("stopping PostgreSQL in immediate mode, without a shutdown checkpoint: \(cause.rawValue)")
@@ -109,6 +111,27 @@ struct ShutdownSupervisor {
         guard mode == .immediate else { throw JobFailure("timed out waiting for PostgreSQL to stop") }
         log.error("killing PostgreSQL: the immediate shutdown timed out")
         try await kill(server)
+    }
+
+    private func addTraffic(of consumers: Consumers, to snapshot: inout StopSupervision.ProcessSnapshot) async {
+        let pids = snapshot.walSenders.map(\.pid).filter { consumers[$0] != nil }
+        let counters = await offPool { TCPCounters.read(of: pids) }
+        for (index, sender) in snapshot.walSenders.enumerated() {
+            snapshot.walSenders[index].traffic = counters[sender.pid].map {
+                SenderTraffic(bytesDelivered: $0.bytesAcknowledged, bytesReceived: $0.bytesReceived)
+            }
+        }
+    }
+
+    private func logTermination(of senders: [Int32], in server: Postmaster, consumers: Consumers?) async {
+        for sender in await server.children() where senders.contains(sender.pid) {
+            let client = consumers?[sender.pid]?.identification ?? "\"\(sender.title.trimmed)\""
+            log.warning(
+                """
+                terminating WAL sender \(sender.pid): replication client \(client) makes no progress and blocks the \
+                shutdown
+                """)
+        }
     }
 
     /// Sends the shutdown signal. Returns true if the server has already exited.
