@@ -20,9 +20,12 @@ import Testing
         return shutdown
     }
 
-    private func report(_ peers: PeerStatus..., at second: Int, to shutdown: inout ShutdownSequence) {
+    private func report(
+        _ peers: PeerStatus..., at second: Int, members: [Member]? = nil, to shutdown: inout ShutdownSequence
+    ) {
         shutdown.record(.timedOut)
         shutdown.record(.peerStatusesReceived(peers, at: .start + .seconds(second)))
+        if shutdown.nextStep() == .readMembers { shutdown.record(.membersRead(members)) }
     }
 
     private func outcome(of shutdown: inout ShutdownSequence) -> ShutdownSequence.Outcome? {
@@ -66,6 +69,7 @@ import Testing
     @Test(arguments: [switchover, agentExit])
     func `the lock is kept after a stop without a shutdown checkpoint`(_ observation: Observation) {
         var shutdown = stopped(observation, with: nil)
+        report(.standby("beta", at: 150), at: 0, to: &shutdown)
         let reason = """
             PostgreSQL stopped without a shutdown checkpoint, after a crash or a shutdown timeout (see the leader's log)
             """
@@ -77,6 +81,83 @@ import Testing
         let alone = Self.agentExit.cluster { $0.members = [.primary("alpha")] }
         #expect(stopped(alone).nextStep() == .releaseLock(position: LSN(190)))
     }
+
+    // MARK: Other proofs
+
+    private static func synchronous(_ observation: Observation, standbys: [MemberName] = ["beta"], quorum: Int = 0)
+        -> Observation
+    {
+        observation.settings { $0.synchronousMode = quorum == 0 ? .on : .quorum }.cluster {
+            $0.sync = SyncState(leader: "alpha", standbys: standbys)
+            $0.sync.quorum = quorum
+        }
+    }
+
+    @Test func `a replica that reads the archive gets more time, and needs no shutdown checkpoint`() {
+        let nostream = Self.switchover.cluster { $0.change("beta") { $0 = $0.tagged("nostream") } }
+        var shutdown = stopped(nostream)
+        for second in [0, 14] { report(.standby("beta", at: 150), at: second, to: &shutdown) }
+        var abandoned = shutdown
+        report(.standby("beta", at: 195), at: 14, to: &shutdown)
+        #expect(shutdown.nextStep() == .releaseLock(position: LSN(190)))
+        report(.standby("beta", at: 150), at: 15, to: &abandoned)
+        abandoned.record(.lastLSNWrittenToDCS)
+        #expect(outcome(of: &abandoned)?.handoverFailure?.contains("has read the WAL archive only up to") == true)
+    }
+
+    @Test func `a streaming replica that lacks only the checkpoint is accepted after the wait`() {
+        var shutdown = stopped(Self.switchover)
+        report(.standby("beta", at: 200), at: 0, to: &shutdown)
+        #expect(shutdown.nextStep() == .waitBeforeQuery(.milliseconds(30)))
+        report(.standby("beta", at: 200), at: 3, to: &shutdown)
+        #expect(shutdown.nextStep() == .releaseLock(position: LSN(190)))
+    }
+
+    @Test(arguments: [checkpoint, nil])
+    func `a synchronous standby needs no shutdown checkpoint`(_ checkpoint: ShutdownCheckpoint?) {
+        func isReleased(_ observation: Observation, _ beta: PeerStatus, _ gamma: PeerStatus = .silent("gamma")) -> Bool
+        {
+            var shutdown = stopped(observation, with: checkpoint)
+            for second in [0, 3] { report(beta, gamma, at: second, to: &shutdown) }
+            return shutdown.nextStep() == .releaseLock(position: LSN(150))
+        }
+        let beta = PeerStatus.standby("beta", at: 150)
+        #expect(isReleased(Self.synchronous(Self.switchover), beta))
+        #expect(!isReleased(Self.synchronous(Self.switchover), beta.with { $0.isUnconfirmedClone = true }))
+        #expect(!isReleased(Self.synchronous(Self.switchover, standbys: ["gamma"]), beta))
+        let quorum = Self.synchronous(Self.switchover, standbys: ["beta", "gamma"], quorum: 1)
+        #expect(isReleased(quorum, beta, .standby("gamma", at: 140)))
+        #expect(!isReleased(quorum, beta, .standby("gamma", at: 160)))
+        #expect(!isReleased(quorum, beta))
+    }
+
+    // MARK: Agent exit
+
+    @Test(arguments: [checkpoint, nil])
+    func `an exiting agent releases the lock in synchronous mode`(_ checkpoint: ShutdownCheckpoint?) {
+        var shutdown = stopped(Self.synchronous(Self.agentExit), with: checkpoint)
+        for second in [0, 3] { report(.silent("beta"), at: second, to: &shutdown) }
+        #expect(shutdown.nextStep() == .releaseLock(position: checkpoint?.lastLeaderLSN))
+    }
+
+    @Test(arguments: [
+        (MemberState.stopped, true), (.stopping, true), (.crashed, true), (nil, true), (.running, false),
+        (.starting, false), (.restarting, false),
+    ])
+    func `an exiting agent releases the lock if the DCS shows that no replica is running`(
+        _ state: MemberState?, _ isReleased: Bool
+    ) {
+        var beta = Member.replica("beta")
+        beta.state = state
+        let members = [.primary("alpha")] + (state == nil ? [] : [beta])
+        var shutdown = stopped(Self.agentExit)
+        report(.silent("beta"), .silent("gamma"), at: 0, members: members, to: &shutdown)
+        #expect((shutdown.nextStep() == .releaseLock(position: LSN(190))) == isReleased)
+        report(.silent("beta"), .silent("gamma"), at: 3, members: members, to: &shutdown)
+        #expect(shutdown.nextStep() == (isReleased ? .releaseLock(position: LSN(190)) : .writeLastLSNToDCS(LSN(190))))
+    }
+
+    // MARK: WAL senders
 
     @Test func `only the WAL sender of a stalled member behind the candidate can be terminated`() {
         func expendable(beta: UInt64..., gamma: UInt64...) -> [MemberName] {
@@ -94,7 +175,7 @@ import Testing
         #expect(expendable(beta: 100, 100, gamma: 200, 200).isEmpty)
     }
 
-    @Test func `the shutdown for a handover terminates no WAL sender by its process title`() {
+    @Test func `the shutdown for a handover terminates no WAL sender of a member by its process title`() {
         var stop = StopSupervisionTests.supervision()
         stop.consumers = [:]
         let steps = StopSupervisionTests.steps(&stop, seconds: 0...120) { _ in

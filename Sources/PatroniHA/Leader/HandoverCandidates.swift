@@ -22,6 +22,8 @@ package struct HandoverCandidates: Sendable, Hashable {
     package let members: [Member]
     /// All members except the leader.
     package let replicas: [Member]
+    /// The candidates that get WAL only from the archive, and so only in complete segments.
+    package let archiveReaders: [MemberName]
     /// Whether a candidate is ready only while no query blocks its replay. Once the primary has stopped, the promotion
     /// terminates such queries instead.
     package var requiresReplay = false
@@ -36,6 +38,17 @@ package struct HandoverCandidates: Sendable, Hashable {
             cluster.failover?.acceptsSite(of: member) != false
                 && eligibility.promotionObstacle(
                     for: member.name, tags: member.tags, requestedCandidate: cluster.failover?.candidate) == nil
+        }
+        archiveReaders = members.filter { Self.readsArchive($0, leader: leader, in: cluster) }.map(\.name)
+    }
+
+    package var streamingMembers: [MemberName] { members.map(\.name).filter { !archiveReaders.contains($0) } }
+
+    /// Whether the member, or a replica from which it cascades, reads the archive instead of streaming.
+    private static func readsArchive(_ member: Member, leader: MemberName, in cluster: Cluster) -> Bool {
+        let upstreams = sequence(first: member) { cluster.member($0.tags.replicateFrom) }
+        return upstreams.prefix(cluster.members.count).prefix { $0.name != leader }.contains {
+            $0.tags.isArchiveOnly || $0.replicationState == "in archive recovery"
         }
     }
 
@@ -60,9 +73,9 @@ package struct HandoverCandidates: Sendable, Hashable {
         }
     }
 
-    /// Whether no candidate that is ready for promotion has received WAL for `timeout`.
-    package func areAllStalled(for timeout: Duration, at now: Moment) -> Bool {
-        members.allSatisfy { receptions[$0.name].map { now - $0.advancedAsCandidateAt >= timeout } ?? false }
+    /// Whether none of these candidates has received WAL for `timeout` while it was ready for promotion.
+    package func areStalled(_ names: [MemberName], for timeout: Duration, at now: Moment) -> Bool {
+        names.allSatisfy { receptions[$0].map { now - $0.advancedAsCandidateAt >= timeout } ?? false }
     }
 
     /// Returns the replicas whose WAL senders can be terminated: those that have received no WAL for `timeout` and are
@@ -87,6 +100,12 @@ package struct HandoverCandidates: Sendable, Hashable {
             guard let reception = receptions[member.name], reception.isResponding, let position = reception.position
             else { return "member \"\(member.name)\" does not report its LSN" }
             if reception.isReplayBlocked { return "a query on member \"\(member.name)\" is blocking WAL replay" }
+            if reception.isReady, archiveReaders.contains(member.name) {
+                return """
+                    member "\(member.name)" has read the WAL archive only up to \(position), but the primary has reached \
+                    \(target)
+                    """
+            }
             if reception.isReady, position == target {
                 return "member \"\(member.name)\" has not received the checkpoint record at \(target)"
             }

@@ -10,8 +10,8 @@ import PatroniSupport
 /// shutdown. The leader lock is released as soon as a candidate has the shutdown checkpoint. Finally the member is
 /// published as "stopped" (HA-012 to HA-015).
 ///
-/// If no candidate receives the checkpoint, a primary keeps the lock, because a promotion could lose commits. The
-/// exceptions are a manual failover, in which the operator accepts that loss, and an agent exit without any candidate.
+/// If no candidate receives the checkpoint before the postmaster exits, ``HandoverAfterExit`` decides whether the lock is
+/// kept. A manual failover always releases it, because the operator accepts a loss of commits.
 package struct ShutdownSequence: Sendable, Hashable {
     package enum Step: Sendable, Hashable, Codable {
         /// Cancel the running job and everything that it started.
@@ -24,6 +24,8 @@ package struct ShutdownSequence: Sendable, Hashable {
         case queryPeerLSNs([Member])
         /// Wait before the next query. The postmaster has already exited.
         case waitBeforeQuery(Duration)
+        /// Read the current members from the DCS.
+        case readMembers
         /// Write the LSN to the DCS, then release the leader lock.
         case releaseLock(position: LSN?)
         /// Write the LSN of the last WAL record to the DCS and keep the leader lock.
@@ -36,6 +38,7 @@ package struct ShutdownSequence: Sendable, Hashable {
             case cancelJob, requestStop = "orderStop", waitForCheckpointOrExit = "watchServer", queryPeerLSNs =
                 "askPeers", releaseLock = "releaseKey",
                 writeLastLSNToDCS = "writePosition", publishMemberAsStopped = "publishMember", finished, waitBeforeQuery
+            case readMembers
         }
         private enum WaitForCheckpointOrExitCodingKeys: String, CodingKey { case atMost }
         private enum ReleaseLockCodingKeys: String, CodingKey { case position }
@@ -49,6 +52,8 @@ package struct ShutdownSequence: Sendable, Hashable {
         /// Nothing changed before the timeout.
         case timedOut
         case peerStatusesReceived([PeerStatus], at: Moment)
+        /// The members are nil if the DCS did not respond.
+        case membersRead([Member]?)
         /// The postmaster has exited. The checkpoint is nil if the shutdown was not clean.
         case serverStopped(ShutdownCheckpoint?)
         /// PostgreSQL could not be stopped in time.
@@ -61,7 +66,7 @@ package struct ShutdownSequence: Sendable, Hashable {
             case jobEnded, stopRequested = "stopOrdered", checkpointWritten, timedOut = "nothingYet",
                 peerStatusesReceived = "peers",
                 serverStopped, stopFailed, lockReleased = "keyReleased"
-            case lastLSNWrittenToDCS = "positionWritten", memberPublished
+            case lastLSNWrittenToDCS = "positionWritten", memberPublished, membersRead
         }
         private enum CheckpointWrittenCodingKeys: String, CodingKey { case _0, at }
         private enum PeerStatusesReceivedCodingKeys: String, CodingKey { case _0, at }
@@ -125,7 +130,7 @@ package struct ShutdownSequence: Sendable, Hashable {
         case handingOverLock(LeaderLockHandover, HandoverPhase)
         case releasingLock(position: LSN?, hasPostmasterExited: Bool)
         case awaitingExitAfterLockRelease
-        case confirmingHandover(HandoverCandidates, ShutdownCheckpoint, isWaiting: Bool)
+        case confirmingHandover(HandoverAfterExit, next: Step)
         case recordingFailedHandover(LSN)
         case releasingLockAfterExit(LSN?)
         case publishingMemberAsStopped
@@ -138,10 +143,6 @@ package struct ShutdownSequence: Sendable, Hashable {
         case writeLastLSNToDCS(retryDelay: Duration?)
         case waitForPostmasterExit
     }
-
-    /// How long the candidates can receive no WAL after the postmaster's exit before the handover is abandoned. Only
-    /// WAL that is in socket buffers or on a cascading replica's upstream can still arrive.
-    package static let receptionTimeoutAfterExit: Duration = .seconds(3)
 
     private let me: MemberName
     private let cluster: Cluster?
@@ -187,8 +188,7 @@ package struct ShutdownSequence: Sendable, Hashable {
         case .handingOverLock(let handover, .writeLastLSNToDCS):
             return .writeLastLSNToDCS(lastLeaderLSN(from: handover.checkpoint))
         case .handingOverLock(_, .waitForPostmasterExit): return .waitForCheckpointOrExit(atMost: nil)
-        case .confirmingHandover(let candidates, _, isWaiting: false): return .queryPeerLSNs(candidates.members)
-        case .confirmingHandover(_, _, isWaiting: true): return .waitBeforeQuery(.milliseconds(30))
+        case .confirmingHandover(_, let step): return step
         case .recordingFailedHandover(let position): return .writeLastLSNToDCS(position)
         case .releasingLock(let position, _), .releasingLockAfterExit(let position):
             return .releaseLock(position: position)
@@ -216,10 +216,12 @@ package struct ShutdownSequence: Sendable, Hashable {
         case (.releasingLock(_, let thenStopped), .lockReleased(let outcome)):
             hasReleasedLock = outcome.isWritten || outcome == .conflict
             phase = thenStopped ? .publishingMemberAsStopped : .awaitingExitAfterLockRelease
-        case (.confirmingHandover(let candidates, let checkpoint, false), .peerStatusesReceived(let peers, let now)):
-            confirmHandover(to: candidates, checkpoint, peers, now)
-        case (.confirmingHandover(let candidates, let checkpoint, true), .timedOut):
-            phase = .confirmingHandover(candidates, checkpoint, isWaiting: false)
+        case (.confirmingHandover(var handover, .queryPeerLSNs), .peerStatusesReceived(let peers, let now)):
+            apply(handover.record(peers, at: now), of: handover)
+        case (.confirmingHandover(var handover, .readMembers), .membersRead(let members)):
+            apply(handover.record(members: members), of: handover)
+        case (.confirmingHandover(let handover, .waitBeforeQuery), .timedOut):
+            phase = .confirmingHandover(handover, next: .queryPeerLSNs(handover.membersToQuery))
         case (.releasingLockAfterExit, .lockReleased), (.recordingFailedHandover, .lastLSNWrittenToDCS):
             phase = .publishingMemberAsStopped
         case (.publishingMemberAsStopped, .memberPublished):
@@ -269,30 +271,19 @@ package struct ShutdownSequence: Sendable, Hashable {
     private mutating func beginHandoverAfterExit(_ checkpoint: ShutdownCheckpoint?) {
         phase = .releasingLockAfterExit(checkpoint?.lastLeaderLSN)
         guard let cluster, wasPrimary || checkpoint != nil, cluster.failover?.isSwitchover != false else { return }
-        let candidates = HandoverCandidates(leader: me, cluster: cluster, settings: settings)
-        if candidates.members.isEmpty, cluster.failover == nil { return }
-        guard let checkpoint else {
-            handoverFailure = """
-                PostgreSQL stopped without a shutdown checkpoint, after a crash or a shutdown timeout (see the leader's log)
-                """
-            phase = .publishingMemberAsStopped
-            return
-        }
-        phase = .confirmingHandover(candidates, checkpoint, isWaiting: false)
+        let handover = HandoverAfterExit(me: me, cluster: cluster, settings: settings, checkpoint: checkpoint)
+        if handover.membersToQuery.isEmpty, cluster.failover == nil { return }
+        phase = .confirmingHandover(handover, next: .queryPeerLSNs(handover.membersToQuery))
     }
 
-    private mutating func confirmHandover(
-        to candidates: HandoverCandidates, _ checkpoint: ShutdownCheckpoint, _ peers: [PeerStatus], _ now: Moment
-    ) {
-        var candidates = candidates
-        candidates.record(peers, at: now)
-        if candidates.first(among: peers, where: checkpoint.isContained(inWALUpTo:)) != nil {
-            phase = .releasingLockAfterExit(checkpoint.lastLeaderLSN)
-        } else if candidates.areAllStalled(for: Self.receptionTimeoutAfterExit, at: now) {
-            handoverFailure = candidates.shortfall(upTo: checkpoint.location)
-            phase = .recordingFailedHandover(checkpoint.lastLeaderLSN)
-        } else {
-            phase = .confirmingHandover(candidates, checkpoint, isWaiting: true)
+    private mutating func apply(_ outcome: HandoverAfterExit.Outcome, of handover: HandoverAfterExit) {
+        switch outcome {
+        case .releaseLock(let position): phase = .releasingLockAfterExit(position)
+        case .keepLock(let reason):
+            handoverFailure = reason
+            phase = handover.checkpoint.map { .recordingFailedHandover($0.lastLeaderLSN) } ?? .publishingMemberAsStopped
+        case .queryAgain: phase = .confirmingHandover(handover, next: .waitBeforeQuery(.milliseconds(30)))
+        case .readMembers: phase = .confirmingHandover(handover, next: .readMembers)
         }
     }
 }

@@ -42,7 +42,8 @@ struct ServiceLayer {
             jobRunner: jobRunner, lease: state.lease, leaseKeeper: leadership.leaseKeeper,
             observations: leadership.observationBuilder, postgresObserver: postgresObserver,
             suspension: leadership.suspension, publisher: status.publisher, board: status.statusBoard,
-            citusWorker: status.citusWorker, handover: handover, flightRecord: state.flightRecord, dcs: ports.dcs,
+            memberStatus: status.memberStatus, citusWorker: status.citusWorker, handover: handover,
+            flightRecord: state.flightRecord, dcs: ports.dcs,
             peers: ports.peers,
             postmaster: ports.server.postmaster, monitor: ports.server.monitor, callbacks: ports.callbacks,
             time: ports.time, log: ports.logger)

@@ -29,6 +29,9 @@ final class HandoverMonitor {
     /// Waits until a candidate has received the WAL up to `target`, while the primary keeps accepting writes. Returns
     /// the reason for giving up if no candidate receives and replays WAL for `retry_timeout`. Returns nil early if the
     /// task is cancelled or the switchover is no longer requested.
+    ///
+    /// A candidate that reads the archive gets the current segment only during the shutdown. It need not reach `target`,
+    /// but streaming candidates take precedence.
     func waitForCandidate(in cluster: Cluster, toReach target: LSN, while isRequested: () -> Bool) async
         -> CancelledSwitchover?
     {
@@ -39,7 +42,12 @@ final class HandoverMonitor {
             let statuses = await peers.status(of: candidates.members, by: now + .seconds(2))
             if candidates.first(among: statuses, where: { $0 >= target }) != nil { break }
             candidates.record(statuses, at: now)
-            if candidates.areAllStalled(for: config.settings.retryTimeout, at: now) {
+            let timeout = config.settings.retryTimeout
+            if candidates.areStalled(candidates.streamingMembers, for: timeout, at: now) {
+                let archiveReaders = statuses.filter { candidates.archiveReaders.contains($0.name) }
+                if candidates.first(among: archiveReaders, where: { _ in true }) != nil { break }
+            }
+            if candidates.areStalled(candidates.members.map(\.name), for: timeout, at: now) {
                 return .init(
                     reason: candidates.shortfall(upTo: target), mightLoseCommits: !candidates.areAllBlocked, at: now)
             }

@@ -12,6 +12,10 @@ final class ShutdownCoordinator {
     /// The result of the latest stop request. It has no value while PostgreSQL is stopping.
     private typealias StopResult = PendingValue<Result<Void, JobFailure>>
 
+    /// After this time, a replica publishes the state "stopping", so that a leader that is stopped at the same time does
+    /// not keep the leader lock because of it.
+    private static let stoppingStateDelay: Duration = .seconds(1)
+
     private let cluster: ClusterCache
     private let postgres: PostgresStateCache
     private let ruleState: RuleStateHolder
@@ -24,6 +28,7 @@ final class ShutdownCoordinator {
     private let suspension: SuspensionController
     private let publisher: StatusPublisher
     private let board: StatusBoard
+    private let memberStatus: MemberStatus
     private let citusWorker: CitusWorker
     private let handover: HandoverMonitor
     private let flightRecord: FlightRecordKeeper
@@ -39,7 +44,8 @@ final class ShutdownCoordinator {
         cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder, jobs: JobStatus,
         jobRunner: JobRunner, lease: LeaseStatus, leaseKeeper: LeaseKeeper, observations: ObservationBuilder,
         postgresObserver: PostgresObserver, suspension: SuspensionController, publisher: StatusPublisher,
-        board: StatusBoard, citusWorker: CitusWorker, handover: HandoverMonitor, flightRecord: FlightRecordKeeper,
+        board: StatusBoard, memberStatus: MemberStatus, citusWorker: CitusWorker, handover: HandoverMonitor,
+        flightRecord: FlightRecordKeeper,
         dcs: any DCSClient,
         peers: any PeerClient, postmaster: any PostmasterControl, monitor: any ServerMonitoring,
         callbacks: any RoleCallbacks, time: any TimeSource, log: Logger
@@ -56,6 +62,7 @@ final class ShutdownCoordinator {
         self.suspension = suspension
         self.publisher = publisher
         self.board = board
+        self.memberStatus = memberStatus
         self.citusWorker = citusWorker
         self.handover = handover
         self.flightRecord = flightRecord
@@ -136,6 +143,7 @@ final class ShutdownCoordinator {
             case .waitBeforeQuery(let delay):
                 await sleepEvenIfCancelled(for: delay)
                 event = .timedOut
+            case .readMembers: event = .membersRead(try? await dcs.readLatestCluster(by: now + .seconds(2)).members)
             case .releaseLock(let position): event = .lockReleased(await leaseKeeper.release(lastLSN: position))
             case .writeLastLSNToDCS(let position):
                 // After the lease, the key might hold the LSN of another leader.
@@ -145,10 +153,7 @@ final class ShutdownCoordinator {
                 event = .lastLSNWrittenToDCS
             case .publishMemberAsStopped:
                 await postgresObserver.refresh()
-                if jobs.isIdle {
-                    board.publishSnapshot()
-                    if cluster.current != nil { await publisher.publishToDCS() }
-                }
+                await publishStatus()
                 event = .memberPublished
             case .finished(let result):
                 record.append(ShutdownRecord.Step(step, nil, began: start))
@@ -159,6 +164,12 @@ final class ShutdownCoordinator {
             record.append(ShutdownRecord.Step(step, event, began: start, took: now - start))
             shutdown.record(event)
         }
+    }
+
+    private func publishStatus(isolation: isolated any Actor = #isolation) async {
+        guard jobs.isIdle else { return }
+        board.publishSnapshot()
+        if cluster.current != nil { await publisher.publishToDCS() }
     }
 
     /// A primary delivers all its WAL before it exits, because another member might take over.
@@ -196,6 +207,7 @@ final class ShutdownCoordinator {
     ) async -> ShutdownSequence.Event {
         let deadline = timeout.map { now + $0 }
         var isEscalated = false
+        var stoppingStateDue = wasLeader ? nil : now + Self.stoppingStateDelay
         while true {
             switch stopResult.resolvedValue {
             case .success: return .serverStopped(await monitor.shutdownCheckpoint(by: now + .seconds(2)))
@@ -206,6 +218,11 @@ final class ShutdownCoordinator {
                 return .checkpointWritten(checkpoint, at: now)
             }
             if let deadline, now >= deadline { return .timedOut }
+            if let due = stoppingStateDue, now >= due {
+                stoppingStateDue = nil
+                memberStatus.recordShutdownInProgress()
+                await publishStatus()
+            }
             if wasLeader, !hasCheckpoint, !isEscalated, lease.isAboutToExpire {
                 isEscalated = true
                 log.error(

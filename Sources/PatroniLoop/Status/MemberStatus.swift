@@ -11,6 +11,7 @@ final class MemberStatus {
     private let postgres: PostgresStateCache
     private let ruleState: RuleStateHolder
     private let jobs: JobStatus
+    private var isShutdownInProgress = false
 
     init(
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
@@ -27,6 +28,9 @@ final class MemberStatus {
     private var settings: ClusterSettings { config.settings }
 
     var job: Job? { jobs.current?.job }
+
+    /// Call this when the exiting agent is waiting for PostgreSQL to stop.
+    func recordShutdownInProgress() { isShutdownInProgress = true }
 
     var state: MemberState {
         switch jobs.current?.job {
@@ -76,6 +80,7 @@ final class MemberStatus {
     }
 
     private var serverState: MemberState {
+        if isShutdownInProgress, postgres.status != .stopped { return .stopping }
         switch postgres.status {
         // Health checks and rolling restarts must not count a replica that accepts no connections.
         case .running(let server) where server.loginRefusal?.isAwaitingSnapshot == true: return .starting
