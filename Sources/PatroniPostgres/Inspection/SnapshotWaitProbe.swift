@@ -7,16 +7,27 @@ import PatroniSupport
 import SystemPackage
 
 /// A replica starts hot standby only when the WAL shows a complete list of the running transactions. A transaction with
-/// more than 64 subtransactions prevents that until it ends. The replica streams in the meantime, and can be promoted.
+/// more than 64 subtransactions prevents that until it ends, which requires a primary. The replica streams in the
+/// meantime, and can be promoted. The same applies to a crashed primary that was started as a replica.
 @PostgresActor
 final class SnapshotWaitProbe {
-    /// In a normal start, the server accepts connections much sooner after it has begun to stream.
-    private static let minimumWait = Duration.seconds(2)
+    /// What the startup process is waiting for.
+    private enum Wait {
+        /// It has replayed all available WAL.
+        case newWAL
+        /// It is running `restore_command`, as it also does before the end of the local WAL.
+        case archive
+
+        /// In a normal start, the server accepts connections much sooner.
+        var minimumDuration: Duration { self == .newWAL ? .seconds(2) : .seconds(60) }
+    }
 
     private let instance: LocalInstance
     private let time: any TimeSource
-    /// PostgreSQL starts a WAL receiver only after it has replayed its local WAL.
-    private var firstReceiver: (postmasterPID: Int32, seenAt: Moment)?
+    private var observedPID: Int32?
+    private var firstSeen: [Wait: Moment] = [:]
+    /// Remains true for the life of the postmaster, because the replay continues whenever WAL arrives.
+    private var hasReachedEndOfWAL = false
 
     init(instance: LocalInstance, time: any TimeSource) {
         self.instance = instance
@@ -26,10 +37,15 @@ final class SnapshotWaitProbe {
     /// Returns the status of such a replica, or nil if the server is in any other state.
     func observe(_ postmaster: Postmaster, by deadline: Moment) async -> RunningServer? {
         guard await postmaster.status(by: deadline) == .starting else { return nil }
-        let isStreaming = await postmaster.children().contains { $0.isWALReceiver && $0.sentLSN != nil }
-        if isStreaming, firstReceiver?.postmasterPID != postmaster.pid { firstReceiver = (postmaster.pid, time.now) }
-        guard let firstReceiver, firstReceiver.postmasterPID == postmaster.pid,
-            time.now - firstReceiver.seenAt >= Self.minimumWait,
+        if observedPID != postmaster.pid { (observedPID, firstSeen, hasReachedEndOfWAL) = (postmaster.pid, [:], false) }
+        let processes = await postmaster.children()
+        let isStreaming = processes.contains { $0.isWALReceiver && $0.sentLSN != nil }
+        if !hasReachedEndOfWAL, let wait = isStreaming ? .newWAL : await Self.wait(among: processes) {
+            let since = firstSeen[wait] ?? time.now
+            firstSeen[wait] = since
+            hasReachedEndOfWAL = observedPID == postmaster.pid && time.now - since >= wait.minimumDuration
+        }
+        guard hasReachedEndOfWAL,
             let control = try? await instance.controlDataReader.read(by: deadline), control.state == .inArchiveRecovery,
             control.backupStart == nil,
             let consistent = control.minimumRecoveryEnd, let checkpoint = control.checkpoint,
@@ -37,7 +53,9 @@ final class SnapshotWaitProbe {
         else { return nil }
         let wal = instance.settings.dataDirectory.appending("pg_wal")
         let found = await offPool(by: deadline, time: time) {
+            // If the WAL ends at the consistent point, its last page might not contain the start of a record.
             UnreplayedWALScanner.findEnd(in: wal, from: max(checkpoint, consistent), on: timeline)
+                ?? UnreplayedWALScanner.findEnd(in: wal, from: checkpoint, on: timeline)
         }
         guard let end = found ?? nil, end >= consistent else { return nil }
         var server = RunningServer(
@@ -46,5 +64,14 @@ final class SnapshotWaitProbe {
             timeline: timeline, version: instance.version ?? 130_000)
         server.loginRefusal = .awaitingSnapshot
         return server
+    }
+
+    /// Returns nil if the startup process is computing or waiting for the disk.
+    private static func wait(among processes: [ServerProcess]) async -> Wait? {
+        guard let pid = processes.first(where: \.isStartupProcess)?.pid else { return nil }
+        return await offPool { () -> Wait? in
+            guard ProcessTable.entry(pid)?.state == "S" else { return nil }
+            return ProcessTable.children(of: pid).isEmpty ? .newWAL : .archive
+        }
     }
 }

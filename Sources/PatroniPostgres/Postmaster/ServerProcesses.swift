@@ -17,6 +17,8 @@ struct ServerProcess: Sendable, Hashable {
 
     var isWALReceiver: Bool { title.contains("walreceiver") }
 
+    var isStartupProcess: Bool { !isClientBackend && title.contains(": startup") }
+
     /// Whether the process stays until the checkpointer has exited, or has no title because it only rejects a client.
     fileprivate var isIrrelevantToShutdown: Bool {
         [": logger", ": syslogger"].contains { title.trimmed.hasSuffix($0) } || !title.contains("postgres: ")

@@ -19,6 +19,7 @@ final class Rewinder {
     private let controller: PostmasterController
     private let lostWAL: any LostWALRecording
     private let preparer: DataDirectoryPreparer
+    private let snapshotWait: SnapshotWaitProbe
 
     /// Why the last run of `pg_rewind` was postponed or has to be repeated.
     private(set) var rewindRetryReason: String?
@@ -34,6 +35,7 @@ final class Rewinder {
         self.controller = controller
         self.lostWAL = lostWAL
         preparer = DataDirectoryPreparer(base)
+        snapshotWait = base.snapshotWait
     }
 
     // MARK: detecting divergence
@@ -88,6 +90,13 @@ final class Rewinder {
     private func findEndOfWAL(_ rewind: Rewind) async -> (LocalWALEnd, isStopped: Bool)? {
         if let running = try? await connections.statusInspector.queryRunningServer(by: time.now + .seconds(2)) {
             return LocalWALEnd(running).map { ($0, isStopped: false) }
+        }
+        // The control file of such a replica can be behind the WAL that it has replayed.
+        if let postmaster = tracker.runningPostmaster,
+            let waiting = await snapshotWait.observe(postmaster, by: time.now + .seconds(5)),
+            let timeline = waiting.timeline
+        {
+            return (.standby(timeline, replayed: waiting.position), isStopped: false)
         }
         guard let control = try? await instance.controlDataReader.read(by: time.now + .seconds(2)) else { return nil }
         if let position = LocalWALEnd(control) { return (position, isStopped: !tracker.isRunning) }
