@@ -61,11 +61,9 @@ package final class MemberClient: PeerClient {
     private func fetchPeerStatus(of member: Member, by deadline: Moment) async -> PeerResponse? {
         guard let url = member.apiURL,
             let response = await statusResponse(of: member.name, at: url, by: deadline),
-            let page = response.json,
-            // A member that reports no LSN cannot be evaluated, so it is treated as unreachable, as in Patroni.
-            page["xlog"]?.object != nil || page["wal"]?.object != nil
+            let status = response.json.flatMap(PeerResponse.init(statusPage:)), status.isUsableInElection
         else { return nil }
-        return PeerResponse(statusPage: page)
+        return status
     }
 
     private func statusResponse(of name: MemberName, at url: String, by deadline: Moment) async -> HTTPClientResponse? {

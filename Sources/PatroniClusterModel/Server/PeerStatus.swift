@@ -44,12 +44,15 @@ package struct PeerResponse: Sendable, Hashable, Codable {
     package var replayedPosition: LSN?
     /// See ``StandbyProgress/isReplayBlocked``. Patroni and older builds do not report it.
     package var isReplayBlocked: Bool?
+    /// Whether the member was the leader, has rebooted within `ttl`, and is still in crash recovery. Patroni and older
+    /// builds do not report it.
+    package var isRecoveringAsLeader: Bool?
 
     private enum CodingKeys: String, CodingKey {
         case isInRecovery, position, timeline, tags, hasWatchdogFailed, dcsLastSeen, isReceivingWAL = "isReceiving",
             systemIdentifier
         case failsafePromiseRecipient = "failsafeLeader", site, isUnconfirmedClone, syncBeforeDCSRestore, replacedData
-        case replayedPosition, isReplayBlocked
+        case replayedPosition, isReplayBlocked, isRecoveringAsLeader
     }
 
     package init(
@@ -65,6 +68,9 @@ package struct PeerResponse: Sendable, Hashable, Codable {
         self.isReceivingWAL = isReceivingWAL
     }
 
+    /// Whether the response can be evaluated in an election. Otherwise the member counts as unreachable, as in Patroni.
+    package var isUsableInElection: Bool { position != nil || isRecoveringAsLeader == true }
+
     /// Parses another member's status page. Older versions use the name `wal` for `xlog` (API-190, API-204).
     package init?(statusPage: JSON) {
         guard let page = statusPage.object else { return nil }
@@ -78,6 +84,7 @@ package struct PeerResponse: Sendable, Hashable, Codable {
         position = wal == nil ? nil : LSN(number: recovering ? max(received, replayed) : written ?? 0)
         replayedPosition = wal?["replayed_location"]?.int.flatMap(LSN.init(number:))
         isReplayBlocked = page["replay_blocked"]?.bool
+        isRecoveringAsLeader = page["recovering_leader"]?.bool
         timeline = page["timeline"]?.int.flatMap(Timeline.init(number:))
         tags = Tags(page["tags"]?.object ?? JSONObject())
         site = Site(named: page["site"]?.string)

@@ -26,6 +26,9 @@ package struct PromotionEligibility: Sendable, Hashable {
         return isMissingFromSyncKey(name) && !isManualFailover(to: name) ? .notSynchronous : nil
     }
 
+    /// Whether `/sync` determines which members have all acknowledged commits.
+    var usesSynchronousReplication: Bool { settings.isSynchronous && cluster?.sync.isEmpty == false }
+
     /// Whether `/sync` is set but lists the member neither as leader nor as standby. Such a member might be missing
     /// commits (HA-093).
     func isMissingFromSyncKey(_ name: MemberName) -> Bool {

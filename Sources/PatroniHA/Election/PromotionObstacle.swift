@@ -171,6 +171,12 @@ extension Reason {
         case .peerHasPriority(let peer, let theirs, let ours):
             .lowerPriority(than: peer, theirs: theirs, ours: ours)
         case .peerHasLessToReplay(let peer): .other("has more WAL to replay than \(peer)")
+        case .formerLeaderIsRecovering(let leader):
+            .other(
+                """
+                is waiting for up to primary_start_timeout for the crash recovery of \(leader), which might have more \
+                commits ("patronictl failover" ends the wait)
+                """)
         case .peerIsInPreferredSite(_, let site): .outsidePreferredSite(site)
         case .primaryStillAlive(let peer), .formerLeaderRunsWithoutAgent(let peer): .otherMemberStillPrimary(peer)
         case .notPromotingInMaintenanceMode, .dataDirectoryEmptyWhilePaused, .notRunningWhilePaused: .maintenanceMode

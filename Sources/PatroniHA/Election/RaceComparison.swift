@@ -61,6 +61,7 @@ enum RaceComparison {
             competingPeers(situation).first { $0.response?.isInRecovery == false }
                 .map { .endCycle(.primaryStillAlive($0.name), again: .seconds(1)) }
         },
+        RebootedLeaderRule.rule,
         Rule(
             "peer-is-ahead",
             """
@@ -284,7 +285,7 @@ enum RaceComparison {
     }
 
     private static func usesSynchronousReplication(_ situation: Situation) -> Bool {
-        situation.settings.isSynchronous && situation.cluster?.sync.isEmpty == false
+        situation.promotionEligibility.usesSynchronousReplication
     }
 
     /// Whether the peer is the former leader, whose extra WAL was never acknowledged to any client (HA-099).

@@ -53,6 +53,11 @@ extension Reason {
             not promoting because PostgreSQL is still running on \(leader), whose agent stopped responding in \
             maintenance mode (start that agent, or stop that server)
             """
+        case .formerLeaderIsRecovering(let leader):
+            """
+            not promoting because the former leader \(leader) is in crash recovery and might have more commits (waiting for \
+            up to primary_start_timeout; "patronictl failover" ends the wait)
+            """
         case .planUnreadable(let key): "not promoting because the DCS key \"\(key)\" does not contain a valid plan"
         default:
             leaderRaceLogLine(for: me) ?? sealedFailoverLogLine() ?? demotionLogLine(for: me) ?? startOrStopLogLine(

@@ -48,6 +48,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case tooFarBehind(ByteCount)
     case primaryStillAlive(MemberName)
     case formerLeaderRunsWithoutAgent(MemberName)
+    case formerLeaderIsRecovering(MemberName)
     case planUnreadable(String)
     case peerIsAhead(MemberName)
     case peerHasPriority(MemberName, theirs: Int, ours: Int)
@@ -223,7 +224,7 @@ package enum Reason: Sendable, Hashable, Codable {
         case primaryStillAlive, peerIsAhead, peerHasPriority, peerIsInPreferredSite, notPromotingInMaintenanceMode =
             "notHealthiestWhilePaused", backingOffAfterFailedPromotion =
             "backingOff", healthiestInLeaderRace = "healthiest", lostRace, formerLeaderRunsWithoutAgent, planUnreadable
-        case peerHasLessToReplay
+        case peerHasLessToReplay, formerLeaderIsRecovering
         case lockAcquisitionOutcomeUnknown = "raceUndecided", yieldingToCandidate = "yieldingTo", notSynchronous,
             raceBackoff, notInFailsafeMap, mayHaveFailsafePromise =
             "mayHavePromised", boundByFailsafePromise = "promisedToWait"

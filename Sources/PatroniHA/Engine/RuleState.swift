@@ -64,6 +64,8 @@ package struct RuleState: Sendable, Hashable, Codable {
     package private(set) var hasHeldLease: Bool?
     /// Whether a cancelled switchover might have stopped the primary, which must then be started again.
     package private(set) var isSwitchoverCancelled: Bool?
+    /// When this agent found the leader lock from before a reboot, while its former primary was not running yet.
+    package private(set) var recoveringAsLeaderSince: Moment?
     private var wasPostgresRunning = false
     private var wasInMaintenanceMode = false
 
@@ -78,39 +80,16 @@ package struct RuleState: Sendable, Hashable, Codable {
             cloneJobAwaitingFirstStart = "unfinishedCopy", slotsCopiedAt
         case hasSeenPostmaster = "hasRun", mayHavePromotionRequestFromPreviousAgent = "mayInheritPromotion",
             hasLockWithoutProofOfElection = "isLockUnverified", hasHeldLease, wasPostgresRunning = "wasRunning",
-            wasInMaintenanceMode = "wasPaused", isSwitchoverCancelled
+            wasInMaintenanceMode = "wasPaused", isSwitchoverCancelled, recoveringAsLeaderSince
     }
 
     package init() {}
-
-    /// A failed attempt to start or clone PostgreSQL. The failure time is used to delay the next attempt, because an
-    /// immediate retry would fail again.
-    package struct FailedAttempt: Sendable, Hashable, Codable {
-        package var reason: String
-        package var at: Moment
-
-        private enum CodingKeys: String, CodingKey { case reason = "why", at }
-    }
-
-    package struct ReplayProgress: Sendable, Hashable, Codable {
-        package var position: LSN?
-        package var since: Moment
-
-        private enum CodingKeys: String, CodingKey { case position, since }
-    }
 
     private struct PositionSample: Sendable, Hashable, Codable {
         var position: LSN
         var at: Moment
 
         private enum CodingKeys: String, CodingKey { case position, at }
-    }
-
-    package struct LeaderAndTimeline: Sendable, Hashable, Codable {
-        package var leader: MemberName
-        package var timeline: Timeline?
-
-        private enum CodingKeys: String, CodingKey { case leader, timeline }
     }
 }
 
@@ -163,6 +142,7 @@ extension RuleState {
             unresponsiveSince = nil
             recordStopped(observation)
         }
+        recoveringAsLeaderSince = RebootedLeaderRule.recoveryStart(observation, self)
     }
 
     private mutating func recordReplayProgress(_ observation: Observation) {

@@ -45,8 +45,8 @@ struct StatusLayer {
             config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
             jobs: state.jobs)
         statusBoard = StatusBoard(
-            config: state.config, cluster: state.cluster, postgres: state.postgres, lease: state.lease,
-            requests: state.requests, memberStatus: memberStatus, rateLimiter: state.rateLimiter,
+            config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
+            lease: state.lease, requests: state.requests, memberStatus: memberStatus, rateLimiter: state.rateLimiter,
             failsafe: state.failsafe, heartbeatFailures: state.heartbeatFailures, duplicates: memberKeyGuard,
             cloneGuard: state.cloneGuard,
             citusCoordinator: citusCoordinator, statusHolder: ports.status, leaseGuard: ports.leaseGuard,

@@ -19,6 +19,7 @@ final class StatusBoard {
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
     private let postgres: PostgresStateCache
+    private let ruleState: RuleStateHolder
     private let lease: LeaseStatus
     private let requests: RequestQueue
     private let memberStatus: MemberStatus
@@ -33,8 +34,9 @@ final class StatusBoard {
     private let host: any AgentHost
 
     init(
-        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, lease: LeaseStatus,
-        requests: RequestQueue, memberStatus: MemberStatus, rateLimiter: CycleRateLimiter, failsafe: FailsafeMembership,
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
+        lease: LeaseStatus, requests: RequestQueue, memberStatus: MemberStatus, rateLimiter: CycleRateLimiter,
+        failsafe: FailsafeMembership,
         heartbeatFailures: HeartbeatFailures, duplicates: MemberKeyGuard, cloneGuard: CloneGuard,
         citusCoordinator: CitusCoordinator,
         statusHolder: StatusHolder, leaseGuard: any LeaseGuard, host: any AgentHost
@@ -42,6 +44,7 @@ final class StatusBoard {
         self.config = config
         self.cluster = cluster
         self.postgres = postgres
+        self.ruleState = ruleState
         self.lease = lease
         self.requests = requests
         self.memberStatus = memberStatus
@@ -121,6 +124,7 @@ final class StatusBoard {
         snapshot.failsafeLeader = lease.current.failsafePromise?.leader
         snapshot.duplicateMemberNameWarning = duplicates.duplicateAgentWarning
         snapshot.isUnconfirmedClone = cloneGuard.isListedForPreviousData
+        snapshot.isRecoveringAsLeader = ruleState.current.isRecoveringAsLeader(at: rateLimiter.lastCycleStart, settings)
         // Without DCS access, this member would not notice that a leader has rewritten the key.
         if cluster.current != nil, let sync = cluster.rollbackDetector.rollback?.syncBeforeRollback, !sync.isEmpty {
             snapshot.syncBeforeDCSRestore = sync

@@ -73,6 +73,7 @@ package enum StatusPage {
         if let program = snapshot.programVersion { out["program"] = program.json }
         if let restart = snapshot.scheduledRestart { out["scheduled_restart"] = .object(restart.json) }
         if snapshot.isUnconfirmedClone { out["unconfirmed_clone"] = true }
+        if snapshot.isRecoveringAsLeader { out["recovering_leader"] = true }
         if let sync = snapshot.syncBeforeDCSRestore { out["sync_before_dcs_restore"] = .object(sync.json) }
         if let replaced = snapshot.replacedData { out[ReplacedData.statusPageKey] = try? JSON(encoding: replaced) }
         if snapshot.hasWatchdogFailed { out["watchdog_failed"] = true }

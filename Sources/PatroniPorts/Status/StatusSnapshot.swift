@@ -83,6 +83,8 @@ package struct StatusSnapshot: Sendable, Hashable {
     package var virtualIP: VirtualIPSettings?
     /// Whether `/sync` lists this member for data that has been replaced since.
     package var isUnconfirmedClone = false
+    /// See ``PeerResponse/isRecoveringAsLeader``.
+    package var isRecoveringAsLeader = false
     /// The `/sync` value from before a DCS restore, until a leader has rewritten the key.
     package var syncBeforeDCSRestore: SyncState?
     package var replacedData: ReplacedData?

@@ -1,0 +1,43 @@
+// Postpones the election while a leader that has rebooted within `ttl` is in crash recovery.
+
+import PatroniClusterModel
+import PatroniSupport
+
+/// A rebooted host cannot be distinguished from a clone, so its agent lets the old leader lock expire. The other members
+/// still give it `primary_start_timeout`, as they would if it had renewed the lock (HA-148).
+enum RebootedLeaderRule {
+    static let rule = Rule(
+        "former-leader-is-recovering",
+        """
+        If the former leader has rebooted before its lock expired and is still in crash recovery, this member waits for \
+        up to primary_start_timeout, because it might lack commits. With synchronous replication, it does not wait.
+        """
+    ) { situation in
+        guard !situation.promotionEligibility.usesSynchronousReplication, situation.isLeaderLockFree,
+            situation.hasLeaderLockBeenFree(forLessThan: situation.settings.primaryStartTimeout),
+            let leader = situation.facts.peers?.first(where: {
+                $0.response?.isRecoveringAsLeader == true && $0.response?.position == nil
+                    && situation.promotionEligibility.permanentPromotionObstacle(for: $0) == nil
+            })
+        else { return nil }
+        return .endCycle(.formerLeaderIsRecovering(leader.name), again: .milliseconds(500))
+    }
+
+    /// Returns the new value of ``RuleState/recoveringAsLeaderSince``.
+    static func recoveryStart(_ observation: Observation, _ state: RuleState) -> Moment? {
+        guard observation.server.running == nil, state.startFailure == nil, state.crashedAt == nil,
+            state.ownTimeline != nil, case .initialized = observation.dataDirectory
+        else { return nil }
+        if case .cluster(let cluster) = observation.dcs, let leader = cluster.leaderName, leader != observation.me {
+            return nil
+        }
+        return state.recoveringAsLeaderSince ?? (observation.nameConflict == .lockHeldByOtherAgent ? observation.now : nil)
+    }
+}
+
+extension RuleState {
+    /// Whether the other members have to wait for this member's crash recovery before they elect a leader.
+    package func isRecoveringAsLeader(at now: Moment, _ settings: ClusterSettings) -> Bool {
+        recoveringAsLeaderSince.map { now - $0 < settings.primaryStartTimeout } ?? false
+    }
+}
