@@ -278,16 +278,23 @@ enum LeaderRace {
                 !isManualFailoverToSelf(situation),
                 situation.observation.dcsRollback == nil
             else { return nil }
+            // The former leader's response shows whether it still has the data that `/sync` refers to.
+            if situation.cluster?.sync.standbys.isEmpty == true, situation.facts.peers == nil,
+                !situation.otherMembers.isEmpty
+            {
+                return .fetch(.statusOfPeers)
+            }
             return .endCycle(.notSynchronous, again: .seconds(1))
         },
         Rule(
             "unconfirmed-clone",
             """
             If the data directory was cloned or restored after a leader added this member to /sync, the member is not \
-            promoted automatically, because the new data might lack acknowledged commits.
+            promoted automatically, because the new data might lack acknowledged commits. If /sync lists no other \
+            member, the election compares LSNs instead.
             """
         ) { situation in
-            situation.observation.isUnconfirmedClone == true && !isManualFailoverToSelf(situation)
+            situation.isOutrankedClone && !isManualFailoverToSelf(situation)
                 ? .endCycle(.unconfirmedClone, again: .seconds(1)) : nil
         },
     ]

@@ -102,7 +102,31 @@ package struct PromotionEligibility: Sendable, Hashable {
 }
 
 extension Situation {
-    var promotionEligibility: PromotionEligibility { PromotionEligibility(cluster, settings) }
+    var promotionEligibility: PromotionEligibility {
+        guard isSyncKeyVoid, var cluster else { return PromotionEligibility(cluster, settings) }
+        cluster.sync = .none
+        return PromotionEligibility(cluster, settings)
+    }
+
+    /// Whether `/sync` lists only the former leader, and that member's data has been replaced. The key then proves nothing
+    /// about any member, and the election compares LSNs as with asynchronous replication.
+    ///
+    /// The other members take part only if the former leader could be promoted itself. Otherwise an operator has to decide,
+    /// because a member that is down might have more commits.
+    var isSyncKeyVoid: Bool {
+        guard isLeaderLockFree || holdsLeaderLock, let cluster, cluster.sync.standbys.isEmpty,
+            let leader = cluster.sync.leader
+        else { return false }
+        if leader.matches(me) { return observation.isUnconfirmedClone == true }
+        guard let response = facts.peers?.first(where: { $0.name.matches(leader) })?.response,
+            response.isUnconfirmedClone == true, let position = response.position
+        else { return false }
+        return position.lag(behind: cluster.status.leaderLSN ?? .zero) <= settings.maximumLagOnFailover
+    }
+
+    /// Whether `/sync` lists other members, and lists this member for data that has been replaced since.
+    var isOutrankedClone: Bool { observation.isUnconfirmedClone == true && !isSyncKeyVoid }
+
     package func promotionObstacle(for peer: PeerStatus) -> PromotionObstacle? {
         promotionEligibility.promotionObstacle(for: peer)
     }

@@ -158,7 +158,7 @@ enum RaceComparison {
         (situation.facts.peers ?? []).filter { peer in
             guard let response = peer.response, !response.hasWatchdogFailed else { return false }
             // A new clone neither competes nor votes, because it might have lost the commits that it has confirmed.
-            if response.isUnconfirmedClone == true { return false }
+            if response.isUnconfirmedClone == true, !situation.isSyncKeyVoid { return false }
             // After a major upgrade, exclude a member that still has the old database. Its LSN cannot be compared with
             // LSNs of the upgraded database.
             if let theirs = response.systemIdentifier, theirs == situation.cluster?.upgrade?.oldSystemIdentifier,

@@ -58,7 +58,7 @@ enum UnverifiedLeaderLockRules {
     private static func reasonToLoseElection(_ situation: Situation) -> PromotionObstacle? {
         guard situation.runningServer != nil else { return obstacleIfPeerHasNewerTimeline(situation) }
         if situation.isMissingFromSyncKey, situation.settings.synchronousMode == .on { return .notSynchronous }
-        if situation.observation.isUnconfirmedClone == true { return .notSynchronous }
+        if situation.isOutrankedClone { return .notSynchronous }
         let decisions =
             ([UnrecordedPeerTimelineCheck.rule] + RaceComparison.peerComparisonRules).map { $0.decide(situation) }
             + [RaceComparison.waitDecisionIfTooFewVotes(situation)]

@@ -28,17 +28,14 @@ final class CloneGuard {
     /// Whether `/sync` lists, or might list, this member for data that it no longer has.
     var isListedForPreviousData: Bool {
         postgres.latest.isUnconfirmedClone && config.settings.isSynchronous && !postgres.status.isPrimary
-            && cluster.current.map { isListed(in: $0.sync) } ?? true
+            && cluster.current.map { $0.sync.contains(config.memberName) } ?? true
     }
 
     /// Confirms a running clone if `/sync` does not list it. Any later entry then refers to the new data.
     func confirmIfUnlisted() async {
         guard postgres.latest.isUnconfirmedClone, let server = postgres.status.running, let state = cluster.current,
-            server.isPrimary || !isListed(in: state.sync)
+            server.isPrimary || !state.sync.contains(config.memberName)
         else { return }
         if await bootstrapper.confirmClone(by: time.now + .seconds(1)) { postgres.recordCloneConfirmed() }
     }
-
-    /// A former leader without standbys does not count as listed, because no other member has a better claim.
-    private func isListed(in sync: SyncState) -> Bool { sync.contains(config.memberName) && !sync.standbys.isEmpty }
 }
