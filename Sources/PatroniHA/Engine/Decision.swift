@@ -60,6 +60,8 @@ package enum Action: Sendable, Hashable, Codable {
     case clearFailoverRequest
     case createInitializeKey
     case writeInitializeKey(SystemIdentifier)
+    /// Reset the keys that describe the timelines of another database, and then write the `initialize` key.
+    case registerNewDatabase(SystemIdentifier)
     /// Remove the `initialize` key after a failed bootstrap, so that other members can try.
     case removeInitializeKey
     /// Write this member's copy of the dynamic configuration, because the DCS has none.
@@ -98,7 +100,7 @@ package enum Action: Sendable, Hashable, Codable {
             recordTimelineHistory = "recordHistory", announceRole = "announce", setRoleAfterBootstrap =
             "assume", resumeReplay, disconnectUpstream = "leaveUpstream", sealAgainstLeader = "seal"
         case takeOverInSealedFailover = "takeOver", reclaimLockAfterDCSRestore = "reclaimLeaderKey",
-            rewriteKeysAfterDCSRestore = "repairRestoredKeys", startJob = "begin", cancelJob
+            rewriteKeysAfterDCSRestore = "repairRestoredKeys", startJob = "begin", cancelJob, registerNewDatabase
     }
 }
 

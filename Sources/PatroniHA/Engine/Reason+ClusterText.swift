@@ -55,6 +55,11 @@ extension Reason {
             writing the local system identifier to the initialize key, so that no other member bootstraps a new \
             cluster
             """
+        case .registeringNewDatabase:
+            """
+            resetting the timeline history in the DCS, because the initialize key was deleted and the local data \
+            directory is new to this cluster
+            """
         case .writingMissingDynamicConfiguration: "writing the dynamic configuration because it is missing from the DCS"
         case .recordingTimelineHistory: "recording the timeline history"
         default: nil

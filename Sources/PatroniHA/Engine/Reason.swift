@@ -157,6 +157,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case replicaWithoutInitializeKey
     case memberNameIsTaken
     case writingInitializeKey
+    case registeringNewDatabase
     case upgrading(to: Int)
     /// This member's data predates the last major upgrade.
     case dataPredatesMajorUpgrade
@@ -224,7 +225,7 @@ package enum Reason: Sendable, Hashable, Codable {
         case primaryStillAlive, peerIsAhead, peerHasPriority, peerIsInPreferredSite, notPromotingInMaintenanceMode =
             "notHealthiestWhilePaused", backingOffAfterFailedPromotion =
             "backingOff", healthiestInLeaderRace = "healthiest", lostRace, formerLeaderRunsWithoutAgent, planUnreadable
-        case peerHasLessToReplay, formerLeaderIsRecovering
+        case peerHasLessToReplay, formerLeaderIsRecovering, registeringNewDatabase
         case lockAcquisitionOutcomeUnknown = "raceUndecided", yieldingToCandidate = "yieldingTo", notSynchronous,
             raceBackoff, notInFailsafeMap, mayHaveFailsafePromise =
             "mayHavePromised", boundByFailsafePromise = "promisedToWait"

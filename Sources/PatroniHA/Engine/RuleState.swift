@@ -66,6 +66,8 @@ package struct RuleState: Sendable, Hashable, Codable {
     package private(set) var isSwitchoverCancelled: Bool?
     /// When this agent found the leader lock from before a reboot, while its former primary was not running yet.
     package private(set) var recoveringAsLeaderSince: Moment?
+    /// The database that the facts about the local WAL refer to.
+    private var systemIdentifier: SystemIdentifier?
     private var wasPostgresRunning = false
     private var wasInMaintenanceMode = false
 
@@ -80,7 +82,7 @@ package struct RuleState: Sendable, Hashable, Codable {
             cloneJobAwaitingFirstStart = "unfinishedCopy", slotsCopiedAt
         case hasSeenPostmaster = "hasRun", mayHavePromotionRequestFromPreviousAgent = "mayInheritPromotion",
             hasLockWithoutProofOfElection = "isLockUnverified", hasHeldLease, wasPostgresRunning = "wasRunning",
-            wasInMaintenanceMode = "wasPaused", isSwitchoverCancelled, recoveringAsLeaderSince
+            wasInMaintenanceMode = "wasPaused", isSwitchoverCancelled, recoveringAsLeaderSince, systemIdentifier
     }
 
     package init() {}
@@ -96,6 +98,7 @@ package struct RuleState: Sendable, Hashable, Codable {
 extension RuleState {
     /// Updates the state from an observation. The update is idempotent.
     package mutating func update(with observation: Observation) {
+        discardFactsOfReplacedData(observation.dataDirectory)
         if case .cluster(let cluster) = observation.dcs {
             recordLeader(of: cluster, observation)
             updateLockVerification(in: cluster, observation)
@@ -143,6 +146,15 @@ extension RuleState {
             recordStopped(observation)
         }
         recoveringAsLeaderSince = RebootedLeaderRule.recoveryStart(observation, self)
+    }
+
+    /// The data has been replaced if the directory is empty or has another system identifier, whoever has replaced it.
+    private mutating func discardFactsOfReplacedData(_ directory: DataDirectoryState) {
+        let previous = systemIdentifier
+        if case .initialized(let control) = directory { systemIdentifier = control.systemIdentifier }
+        if directory == .empty { systemIdentifier = nil }
+        guard previous != nil, previous != systemIdentifier else { return }
+        (ownTimeline, lastLeaderStreamedFrom, raceBackoffUntil, divergence) = (nil, nil, nil, .unchecked)
     }
 
     private mutating func recordReplayProgress(_ observation: Observation) {

@@ -78,7 +78,7 @@ package struct DCSRollbackDetector: Sendable, Hashable {
             || successors.precedes(successorsKeyVersion)
             || (cluster.configuration?.version).precedes(lastSeen.configurationVersion)
             || (plans?.restore).precedes(knownPlans.restore) || (plans?.upgrade).precedes(knownPlans.upgrade)
-            || cluster.newestTimeline < lastSeen.newestTimeline ?? Timeline(1)
+            || cluster.newestTimeline < lastSeen.newestTimeline(in: cluster) ?? Timeline(1)
             || lastSeen.systemIdentifier != nil && cluster.initialize == .absent
     }
 
@@ -137,10 +137,8 @@ package struct DCSRollbackDetector: Sendable, Hashable {
         if isSyncKeyDeleted(in: cluster, settings) { lastSeen.sync = .none }
         recordWrite(cluster.sync)
         recordWrite(cluster.successors)
-        recordClaimedTimeline(cluster.newestTimeline)
-        lastSeen.historyTimeline = cluster.timeline
+        lastSeen.recordDatabase(in: cluster)
         lastSeen.configurationVersion = cluster.configuration?.version
-        lastSeen.systemIdentifier = cluster.systemIdentifier
         // The last readable plans are kept, so that the leader writes them again if an unreadable key is deleted.
         if cluster.unreadablePlanKey == nil { recordPlans(OperationPlans(cluster)) }
         // Discard the rollback if the system identifier has changed. A new cluster with the same name, for example

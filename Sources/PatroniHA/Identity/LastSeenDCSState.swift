@@ -20,6 +20,19 @@ package struct LastSeenDCSState: Sendable, Hashable {
 
     package init() {}
 
+    /// Returns ``newestTimeline``, unless `cluster` has another database, whose timelines cannot be compared with it.
+    func newestTimeline(in cluster: Cluster) -> Timeline? {
+        cluster.systemIdentifier == systemIdentifier ? newestTimeline : nil
+    }
+
+    /// Records the system identifier and the timelines. Without a system identifier, the timelines might be those of any
+    /// database, and are not recorded.
+    mutating func recordDatabase(in cluster: Cluster) {
+        let newest = max(newestTimeline(in: cluster) ?? Timeline(1), cluster.newestTimeline)
+        systemIdentifier = cluster.systemIdentifier
+        (newestTimeline, historyTimeline) = systemIdentifier == nil ? (nil, nil) : (newest, cluster.timeline)
+    }
+
     /// Serializes the state. `owner` identifies the member, because a base backup copies the file to other members and
     /// clusters.
     package func serialized(for owner: String) -> String {

@@ -61,6 +61,22 @@ enum SystemIdentifierCheck {
                 return .exitLeavingPostgresUntouched(.replicaWithoutInitializeKey)
             },
             Rule(
+                "other-database",
+                """
+                If the initialize key was deleted and this data directory is new to the cluster, as after a manual \
+                pg_upgrade, the agent resets the timeline history, because it describes another database (HA-031).
+                """
+            ) { situation in
+                // A data directory that belongs to the history has recorded the key, and so detects its loss as a rollback.
+                guard let cluster = situation.cluster, cluster.initialize == .absent, cluster.newestTimeline > Timeline(1),
+                    situation.isLeaderLockFree || situation.holdsLeaderLock, !situation.isPaused || situation.isPrimary,
+                    let own = situation.systemIdentifier, situation.observation.dcsRollback?.systemIdentifier != own
+                else { return nil }
+                return situation.hasPerformed(.registerNewDatabase(own))
+                    ? .endCycle(.registeringNewDatabase, again: .milliseconds(500))
+                    : .act(.registerNewDatabase(own), because: .registeringNewDatabase)
+            },
+            Rule(
                 "name-the-cluster",
                 """
                 If the DCS has no initialize key and no leader, the agent writes the system identifier of the \

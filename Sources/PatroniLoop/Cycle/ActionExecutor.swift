@@ -84,6 +84,7 @@ final class ActionExecutor {
             return .dcsWriteOutcome(action, await dcs.claimInitialize(by: lease.dcsRequestDeadline()))
         case .writeInitializeKey(let identifier):
             return .dcsWriteOutcome(action, await dcs.writeInitialize(identifier, by: lease.dcsRequestDeadline()))
+        case .registerNewDatabase(let identifier): return .dcsWriteOutcome(action, await registerNewDatabase(identifier))
         case .removeInitializeKey:
             let outcome = await dcs.cancelInitialize(by: lease.dcsRequestDeadline())
             await bootstrapper.setAsideFailedBootstrap()
@@ -120,7 +121,7 @@ final class ActionExecutor {
     private static func logLevel(for action: Action, because reason: Reason) -> Logger.Level? {
         switch action {
         case .removeInitializeKey: .critical
-        case .reclaimLockAfterDCSRestore, .sealAgainstLeader, .cancelJob: .warning
+        case .reclaimLockAfterDCSRestore, .sealAgainstLeader, .cancelJob, .registerNewDatabase: .warning
         case .disconnectUpstream, .releaseLeaderLock: .info
         case .clearFailoverRequest: reason == .failoverRequestFulfilled ? nil : .warning
         // Every demotion is a warning, so that log-based alerts detect it.
@@ -148,6 +149,21 @@ final class ActionExecutor {
     {
         let result = await leaseKeeper.request(kind)
         return .leaderLockOutcome(action, result.outcome, result.claim)
+    }
+
+    /// The `initialize` key is written last, so that an interrupted reset is repeated.
+    private func registerNewDatabase(_ identifier: SystemIdentifier) async -> WriteOutcome {
+        guard let state = cluster.current else { return .conflict }
+        let deadline = lease.dcsRequestDeadline()
+        if let history = state.history, !history.rows.isEmpty {
+            let outcome = await dcs.writeHistory(TimelineHistory(rows: []), over: history, by: deadline)
+            guard outcome.isWritten else { return outcome }
+        }
+        if let reserved = state.newestReservedTimeline {
+            let outcome = await dcs.claimTimeline(Timeline(1), after: reserved, by: deadline)
+            guard outcome.isWritten else { return outcome }
+        }
+        return await dcs.writeInitialize(identifier, by: deadline)
     }
 
     /// Repairs the DCS after it has lost changes. Restores the reserved timeline ID and empties the standby list in

@@ -202,6 +202,7 @@ struct ModelCluster {
             return .dcsWriteOutcome(action, .written(nil))
         case .clearFailoverRequest: change { $0.failover = nil }
         case .writeInitializeKey(let identifier): store.initialize = .done(identifier)
+        case .registerNewDatabase(let identifier): (store.initialize, store.history) = (.done(identifier), nil)
         case .removeInitializeKey: store.initialize = .absent
         case .writeMissingDynamicConfiguration:
             store.configuration = StoredConfiguration(values: ["ttl": 30], version: KeyVersion(1))
