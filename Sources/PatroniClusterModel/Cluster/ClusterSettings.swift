@@ -12,6 +12,8 @@ package struct ClusterSettings: Sendable, Hashable, Codable {
     package var maximumLagOnFailover = ByteCount(1_048_576)
     /// Whether a member on an older timeline than the cluster is excluded from promotion (`check_timeline`).
     package var checkTimeline = false
+    /// Whether `check_timeline` is explicitly false, so that an older timeline is elected if there is no better member.
+    package var allowsOlderTimeline = false
     /// How long a primary can take to start before a failover begins. Zero means immediate failover. The default is 300
     /// s.
     package var primaryStartTimeout: Duration = .seconds(300)
@@ -59,7 +61,7 @@ package struct ClusterSettings: Sendable, Hashable, Codable {
         case sealedFailoverSilence, maximumLagOnSyncNode, isFailsafeModeEnabled, primaryRaceBackoff, standbyCluster
         case maximumHistoryRows, memberSlotsTTL, useSlots, usePgRewind, removeDataDirectoryOnRewindFailure
         case removeDataDirectoryOnDivergedTimelines, crossSiteMode, managesSynchronizedStandbySlots,
-            allowsWildcardInStrictMode
+            allowsWildcardInStrictMode, allowsOlderTimeline
     }
 
     package init() {}

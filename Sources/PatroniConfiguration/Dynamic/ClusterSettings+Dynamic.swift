@@ -98,6 +98,7 @@ package struct DynamicSettings: Sendable, Hashable {
 
     private mutating func readModes(_ reader: SettingsReader) {
         settings.checkTimeline = reader.flag("check_timeline")
+        settings.allowsOlderTimeline = reader.configuredValue("check_timeline").flatMap(Tags.parseBoolean) == false
         settings.isPaused = reader.flag("pause")
         if let mode = reader.value("synchronous_mode") {
             let isQuorum = mode.string?.lowercased() == "quorum"

@@ -16,12 +16,14 @@ struct SettingsReader {
     }
 
     /// Returns the configured value, or the default.
-    func value(_ path: String) -> JSON? {
+    func value(_ path: String) -> JSON? { configuredValue(path) ?? declarationsByPath[path]?.defaultValue }
+
+    func configuredValue(_ path: String) -> JSON? {
         guard let setting = declarationsByPath[path] else {
             preconditionFailure("\(path) is not declared in the schema")
         }
         if case .found(let value) = tree.lookUp(setting.pathComponents) { return value }
-        return setting.defaultValue
+        return nil
     }
 
     func text(_ path: String) -> String? {

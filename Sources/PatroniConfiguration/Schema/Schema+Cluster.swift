@@ -205,8 +205,9 @@ extension Schema {
         dynamicSetting(
             "check_timeline", .boolean, false,
             """
-            Excludes members on an older or unknown timeline from both failover and switchover. Automatic failover \
-            never promotes a member on an older timeline, regardless of this setting.
+            Excludes members on an older or unknown timeline from both failover and switchover. If the setting is \
+            absent, automatic failover still never promotes a member on an older timeline. If it is explicitly false, such a \
+            member is promoted when no member on the current timeline can be, which can lose commits.
             """
         ),
         dynamicSecondsSetting(

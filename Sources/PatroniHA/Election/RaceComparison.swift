@@ -10,7 +10,8 @@ enum RaceComparison {
             "older-timeline",
             """
             This member is not promoted if its timeline is older than the cluster's timeline or has diverged from it. \
-            Its promotion could create a second timeline with an ID that is already in use (HA-097).
+            If check_timeline is explicitly false, this applies only while a member on the cluster's timeline can be \
+            promoted (HA-097).
             """
         ) { situation in
             guard let (own, recorded) = LeaderRace.timelineMismatch(situation),
@@ -18,7 +19,11 @@ enum RaceComparison {
             else {
                 return nil
             }
-            return .endCycle(.olderTimeline(own: own, recorded: recorded), again: .seconds(1))
+            let wait = Decision.endCycle(.olderTimeline(own: own, recorded: recorded), again: .seconds(1))
+            guard situation.settings.allowsOlderTimeline, situation.promotionEligibility.timelineObstacle(for: own) == nil
+            else { return wait }
+            if situation.facts.peers == nil, !situation.otherMembers.isEmpty { return .fetch(.statusOfPeers) }
+            return situation.decideIfFailoverIsPossible(wait)
         },
         Rule(
             "too-far-behind",
@@ -176,8 +181,12 @@ enum RaceComparison {
                 return false
             }
             // A member on an older timeline does not compete, regardless of its LSN, because its WAL is not part of the
-            // cluster's history.
-            if response.isInRecovery, situation.promotionEligibility.isOutdated(response.timeline) { return false }
+            // cluster's history. Two such members are compared with each other.
+            if response.isInRecovery, situation.promotionEligibility.isOutdated(response.timeline),
+                LeaderRace.timelineMismatch(situation)?.own == nil
+            {
+                return false
+            }
             if usesSynchronousReplication(situation), let sync = situation.cluster?.sync, !sync.contains(peer.name) {
                 if situation.settings.synchronousMode == .on { return false }
                 // If `/sync` names this member as the leader, ignore replicas that `/sync` does not list. This member
@@ -254,7 +263,7 @@ enum RaceComparison {
     private static func isPeerAhead(_ peer: PeerStatus, _ situation: Situation) -> Bool {
         guard let position = peer.response?.position else { return false }
         let isAfterRestore = situation.observation.dcsRollback != nil && !situation.isStandbyCluster
-        if usesSynchronousReplication(situation) || isAfterRestore,
+        if usesSynchronousReplication(situation) || isAfterRestore || LeaderRace.timelineMismatch(situation) != nil,
             let isNewer = peer.hasNewerTimeline(than: situation.timeline)
         {
             return isNewer

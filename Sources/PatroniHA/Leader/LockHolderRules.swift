@@ -107,11 +107,15 @@ enum LockHolderRules {
                 "older-timeline",
                 """
                 If a replica holds the leader lock but is on an outdated timeline, the agent releases the lock. This \
-                does not apply to the candidate of a switchover or manual failover (HA-097).
+                does not apply to the candidate of a switchover or manual failover, or when a postponed promotion is \
+                repeated (HA-097).
                 """
             ) {
                 situation in
-                guard situation.failoverRequest?.candidate != situation.me,
+                let isRepeated =
+                    situation.ruleState.ownTimeline == .promotionStarted
+                    && situation.ruleState.hasLockWithoutProofOfElection != true
+                guard situation.failoverRequest?.candidate != situation.me, !isRepeated,
                     let (own, recorded) = LeaderRace.timelineMismatch(situation), own != nil
                 else {
                     return nil
