@@ -171,6 +171,8 @@ extension Reason {
         case .peerHasPriority(let peer, let theirs, let ours):
             .lowerPriority(than: peer, theirs: theirs, ours: ours)
         case .peerHasLessToReplay(let peer): .other("has more WAL to replay than \(peer)")
+        case .confirmingFormerLeaderIsDown(let leader):
+            .other("is waiting for retry_timeout to confirm that PostgreSQL on \(leader) is down")
         case .formerLeaderIsRecovering(let leader):
             .other(
                 """

@@ -8,27 +8,45 @@ enum UnfencedLeaderRule {
     static let rule = Rule(
         "unfenced-former-leader",
         """
-        If the former leader's agent stopped responding in maintenance mode and its PostgreSQL is still running, this \
-        member is not promoted automatically, because nothing would stop the writes on that server.
+        If the former leader's agent stopped responding in maintenance mode, nothing stops the writes on that server. \
+        This member is not promoted automatically until it no longer streams from the server, and the server has been \
+        unreachable for retry_timeout.
         """
     ) { situation in
         guard !situation.isPaused, !situation.isPrimary, !situation.isStandbyCluster,
-            !LeaderRace.isManualFailoverToSelf(situation), let leader = leaderLastSeenInMaintenanceMode(situation)
-        else { return nil }
-        guard let isRunning = situation.facts.isFormerLeaderServerRunning else {
-            return .fetch(.serverOfFormerLeader(leader))
-        }
-        guard isRunning else { return nil }
-        guard let peers = situation.facts.peers else { return .fetch(.statusOfPeers) }
-        if peers.contains(where: { $0.name == leader && $0.response != nil }) { return nil }
-        return .endCycle(.formerLeaderRunsWithoutAgent(leader), again: .seconds(1))
-    }
-
-    /// The leader's member key decides, because maintenance mode can end before the leader lock expires.
-    private static func leaderLastSeenInMaintenanceMode(_ situation: Situation) -> MemberName? {
-        guard let leader = situation.observation.lastClusterWithLeader?.leaderMember, leader.isPaused,
+            !LeaderRace.isManualFailoverToSelf(situation), let leader = situation.observation.unfencedLeader,
             leader.name != situation.me
         else { return nil }
-        return leader.name
+        if situation.facts.peers == nil, !situation.otherMembers.isEmpty { return .fetch(.statusOfPeers) }
+        if situation.facts.peers?.contains(where: { $0.name == leader.name && $0.response != nil }) == true { return nil }
+        let wait = Decision.endCycle(.formerLeaderRunsWithoutAgent(leader.name), again: .seconds(1))
+        if situation.observation.isStreamingFromServerWithoutAgent { return wait }
+        guard leader.connectionURL != nil else { return nil }
+        guard let isRunning = situation.facts.isFormerLeaderServerRunning else {
+            return .fetch(.serverOfFormerLeader(leader.name))
+        }
+        if isRunning { return wait }
+        let since = situation.ruleState.formerLeaderUnreachableSince
+        return situation.hasElapsed(lessThan: situation.settings.retryTimeout, since: since)
+            ? .endCycle(.confirmingFormerLeaderIsDown(leader.name), again: .seconds(1)) : nil
+    }
+}
+
+extension Observation {
+    /// The last leader, if it was last seen in maintenance mode. Forecasts and older flight records have no saved value.
+    var unfencedLeader: Member? {
+        savedUnfencedLeader ?? lastClusterWithLeader?.leaderMember.flatMap { $0.isPaused ? $0 : nil }
+    }
+
+    /// Whether the WAL receiver is connected to a server that might be the unfenced leader, as opposed to a replica in a
+    /// cascade. A connection to a failed host ends after the TCP keepalives or `wal_receiver_timeout`.
+    var isStreamingFromServerWithoutAgent: Bool {
+        guard let leader = unfencedLeader, let standby = server.running?.standby, standby.isStreaming,
+            case .cluster(let cluster) = dcs
+        else { return false }
+        guard let upstream = standby.upstream else { return false }
+        return !cluster.members.contains {
+            $0.name != leader.name && $0.endpoint?.host == upstream.host && $0.endpoint?.port == upstream.port
+        }
     }
 }

@@ -117,7 +117,9 @@ package struct DecisionCycle: Sendable, Hashable {
         case .membersReachingLeader(let names): facts.membersReachingLeader = names
         case .upstreamSettingsChecked(let state): facts.upstream = state
         case .ownPrimaryLiveness(let liveness): facts.ownPrimaryLiveness = liveness
-        case .isFormerLeaderServerRunning(let isRunning): facts.isFormerLeaderServerRunning = isRunning
+        case .isFormerLeaderServerRunning(let isRunning):
+            facts.isFormerLeaderServerRunning = isRunning
+            ruleState.formerLeaderUnreachableSince = isRunning ? nil : ruleState.formerLeaderUnreachableSince ?? observation.now
         case .failsafeResponses(let responses, let lease):
             facts.failsafeResponses = responses
             observation.lease = lease

@@ -54,6 +54,8 @@ package struct Observation: Sendable, Hashable, Codable {
     package var needsHandoverPreparation: Bool?
     /// Whether that job has finished for the current request.
     package var isHandoverPrepared: Bool?
+    /// See ``LastSeenDCSState/unfencedLeader``.
+    package var savedUnfencedLeader: Member?
 
     private enum CodingKeys: String, CodingKey {
         case now, wallTime, me, tags, site, settings, dcs = "store", lastClusterWithLeader, dataDirectory = "directory",
@@ -64,7 +66,7 @@ package struct Observation: Sendable, Hashable, Codable {
             watchdogProblem, isAgentShuttingDown = "isShuttingDown"
         case failsafe, sealedFailover = "sealing", nameConflict, dcsRollback = "rollback", hasPendingPromotionRequest =
             "hasPromotionRequest", postgresSuspendedSince = "suspendedSince", isUnconfirmedClone,
-            needsHandoverPreparation, isHandoverPrepared, failedUpstream
+            needsHandoverPreparation, isHandoverPrepared, failedUpstream, savedUnfencedLeader
     }
 
     package init(

@@ -53,6 +53,11 @@ extension Reason {
             not promoting because PostgreSQL is still running on \(leader), whose agent stopped responding in \
             maintenance mode (start that agent, or stop that server)
             """
+        case .confirmingFormerLeaderIsDown(let leader):
+            """
+            not promoting until PostgreSQL on \(leader) has been unreachable for retry_timeout, because nothing fences a \
+            leader whose agent stopped responding in maintenance mode
+            """
         case .formerLeaderIsRecovering(let leader):
             """
             not promoting because the former leader \(leader) is in crash recovery and might have more commits (waiting for \

@@ -48,6 +48,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case tooFarBehind(ByteCount)
     case primaryStillAlive(MemberName)
     case formerLeaderRunsWithoutAgent(MemberName)
+    case confirmingFormerLeaderIsDown(MemberName)
     case formerLeaderIsRecovering(MemberName)
     case planUnreadable(String)
     case peerIsAhead(MemberName)
@@ -225,7 +226,7 @@ package enum Reason: Sendable, Hashable, Codable {
         case primaryStillAlive, peerIsAhead, peerHasPriority, peerIsInPreferredSite, notPromotingInMaintenanceMode =
             "notHealthiestWhilePaused", backingOffAfterFailedPromotion =
             "backingOff", healthiestInLeaderRace = "healthiest", lostRace, formerLeaderRunsWithoutAgent, planUnreadable
-        case peerHasLessToReplay, formerLeaderIsRecovering, registeringNewDatabase
+        case peerHasLessToReplay, formerLeaderIsRecovering, registeringNewDatabase, confirmingFormerLeaderIsDown
         case lockAcquisitionOutcomeUnknown = "raceUndecided", yieldingToCandidate = "yieldingTo", notSynchronous,
             raceBackoff, notInFailsafeMap, mayHaveFailsafePromise =
             "mayHavePromised", boundByFailsafePromise = "promisedToWait"

@@ -66,6 +66,8 @@ package struct RuleState: Sendable, Hashable, Codable {
     package private(set) var isSwitchoverCancelled: Bool?
     /// When this agent found the leader lock from before a reboot, while its former primary was not running yet.
     package private(set) var recoveringAsLeaderSince: Moment?
+    /// Since when every probe of a former leader that is not fenced has failed.
+    package var formerLeaderUnreachableSince: Moment?
     /// The database that the facts about the local WAL refer to.
     private var systemIdentifier: SystemIdentifier?
     private var wasPostgresRunning = false
@@ -82,7 +84,8 @@ package struct RuleState: Sendable, Hashable, Codable {
             cloneJobAwaitingFirstStart = "unfinishedCopy", slotsCopiedAt
         case hasSeenPostmaster = "hasRun", mayHavePromotionRequestFromPreviousAgent = "mayInheritPromotion",
             hasLockWithoutProofOfElection = "isLockUnverified", hasHeldLease, wasPostgresRunning = "wasRunning",
-            wasInMaintenanceMode = "wasPaused", isSwitchoverCancelled, recoveringAsLeaderSince, systemIdentifier
+            wasInMaintenanceMode = "wasPaused", isSwitchoverCancelled, recoveringAsLeaderSince, systemIdentifier,
+ formerLeaderUnreachableSince
     }
 
     package init() {}
@@ -144,6 +147,9 @@ extension RuleState {
             startingSince = nil
             unresponsiveSince = nil
             recordStopped(observation)
+        }
+        if leaderLockFreeSince == nil || wasInMaintenanceMode || observation.isStreamingFromServerWithoutAgent {
+            formerLeaderUnreachableSince = nil
         }
         recoveringAsLeaderSince = RebootedLeaderRule.recoveryStart(observation, self)
     }

@@ -119,7 +119,9 @@ package struct DCSRollbackDetector: Sendable, Hashable {
         let isRemoved =
             cluster.configuration == nil && reclaimDeadline == nil && ownData.map(lastSeen.plans.hasReplaced) != false
         let plans = (isRemoved ? OperationPlans() : lastSeen.plans).reconciled(with: cluster)
+        let unfencedLeader = lastSeen.unfencedLeader
         self = DCSRollbackDetector()
+        lastSeen.unfencedLeader = unfencedLeader
         (rollback, reconciledPlans) = (new, plans == OperationPlans(cluster) ? nil : plans)
     }
 
@@ -138,6 +140,7 @@ package struct DCSRollbackDetector: Sendable, Hashable {
         recordWrite(cluster.sync)
         recordWrite(cluster.successors)
         lastSeen.recordDatabase(in: cluster)
+        lastSeen.recordUnfencedLeader(in: cluster, settings)
         lastSeen.configurationVersion = cluster.configuration?.version
         // The last readable plans are kept, so that the leader writes them again if an unreadable key is deleted.
         if cluster.unreadablePlanKey == nil { recordPlans(OperationPlans(cluster)) }

@@ -16,6 +16,8 @@ package struct LastSeenDCSState: Sendable, Hashable {
     package var newestTimeline: Timeline?
     package var systemIdentifier: SystemIdentifier?
     package var leader: MemberName?
+    /// The name and addresses of the last leader, if it was last seen in maintenance mode, in which nothing fences it.
+    package var unfencedLeader: Member?
     package var plans = OperationPlans()
 
     package init() {}
@@ -33,6 +35,23 @@ package struct LastSeenDCSState: Sendable, Hashable {
         (newestTimeline, historyTimeline) = systemIdentifier == nil ? (nil, nil) : (newest, cluster.timeline)
     }
 
+    /// Only the leader's own member key shows that it has left maintenance mode. The key can disappear before the lock.
+    mutating func recordUnfencedLeader(in cluster: Cluster, _ settings: ClusterSettings) {
+        if settings.isStandbyCluster { return unfencedLeader = nil }
+        if let member = cluster.leaderMember {
+            var leader = Member(name: member.name)
+            (leader.connectionURL, leader.apiURL) = (member.connectionURL, member.apiURL)
+            unfencedLeader = member.isPaused || settings.isPaused ? leader : nil
+        } else if let name = cluster.leaderName, name != unfencedLeader?.name {
+            unfencedLeader = nil
+        }
+        // Patroni and earlier releases save no address. The WAL receiver is then the only evidence.
+        if unfencedLeader == nil, settings.isPaused {
+            let name = cluster.leaderName ?? leader ?? cluster.sync.leader ?? cluster.history?.rows.last?.newLeader
+            unfencedLeader = Member(name: name ?? "the former leader")
+        }
+    }
+
     /// Serializes the state. `owner` identifies the member, because a base backup copies the file to other members and
     /// clusters.
     package func serialized(for owner: String) -> String {
@@ -43,6 +62,7 @@ package struct LastSeenDCSState: Sendable, Hashable {
         object["newest_timeline"] = newestTimeline.map { .int(Int64($0.rawValue)) }
         object["system_identifier"] = systemIdentifier.map { .string($0.text) }
         object["leader"] = leader.map { .string($0.text) }
+        object["unfenced_leader"] = unfencedLeader.map { ["name": .string($0.name.text), "member": .object($0.json)] }
         object["restore"] = plans.restore.map { .string($0.storedText) }
         object["restore_version"] = plans.versions.restore.map { .string($0.text) }
         object["upgrade"] = plans.upgrade.map { .string($0.storedText) }
@@ -62,6 +82,9 @@ package struct LastSeenDCSState: Sendable, Hashable {
         newestTimeline = object["newest_timeline"]?.int.flatMap(Timeline.init(number:))
         systemIdentifier = object["system_identifier"]?.string.flatMap(SystemIdentifier.init)
         leader = object["leader"]?.string.map { MemberName($0) }
+        if let name = object["unfenced_leader"]?["name"]?.string, let member = object["unfenced_leader"]?["member"]?.object {
+            unfencedLeader = Member(name: MemberName(name), object: member)
+        }
         plans.restore = object["restore"]?.string.flatMap(ClusterRestore.init(stored:))
         plans.versions.restore = object["restore_version"]?.string.map { KeyVersion($0) }
         plans.upgrade = object["upgrade"]?.string.flatMap(MajorUpgrade.init(stored:))

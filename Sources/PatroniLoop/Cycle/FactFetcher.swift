@@ -46,7 +46,8 @@ final class FactFetcher {
                 await peers.membersReaching(leader, among: members, by: now + .milliseconds(500)))
         case .ownPrimaryLiveness: return .ownPrimaryLiveness(await monitor.checkLiveness(by: now + .milliseconds(800)))
         case .serverOfFormerLeader(let name):
-            guard let member = cluster.lastKnownMember(name) else { return .isFormerLeaderServerRunning(false) }
+            let saved = cluster.rollbackDetector.lastSeen.unfencedLeader
+            guard let member = cluster.lastKnownMember(name) ?? saved else { return .isFormerLeaderServerRunning(false) }
             return .isFormerLeaderServerRunning(await monitor.isServerRunning(onLeader: member, by: now + .seconds(2)))
         case .upstreamSettingsCheck(let target):
             let (upstream, deadline) = (cluster.upstream(for: target, settings), now + Timeouts.query)

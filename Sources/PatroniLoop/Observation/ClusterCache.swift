@@ -36,17 +36,11 @@ final class ClusterCache {
     func recordRead(_ cluster: Cluster, at time: WallTime) {
         current = cluster
         lastContactAt = time
-        if !cluster.isLeaderLockFree { lastWithLeader = retainingPausedLeader(in: cluster) }
-    }
-
-    /// The leader's member key can disappear before its lock. It is the only record that the leader was in maintenance
-    /// mode, in which nothing fences its PostgreSQL.
-    private func retainingPausedLeader(in cluster: Cluster) -> Cluster {
-        guard cluster.leaderMember == nil, let leader = lastWithLeader?.member(cluster.leaderName), leader.isPaused
-        else { return cluster }
-        var cluster = cluster
-        cluster.members = (cluster.members + [leader]).sorted { $0.name < $1.name }
-        return cluster
+        if !cluster.isLeaderLockFree {
+            lastWithLeader = cluster
+        } else if let identifier = cluster.systemIdentifier, identifier != lastWithLeader?.systemIdentifier ?? identifier {
+            lastWithLeader = nil
+        }
     }
 
     func markDCSUnreachable() { current = nil }

@@ -83,6 +83,7 @@ final class ObservationBuilder {
             observation.needsHandoverPreparation = request == jobs.preparedRequest ? nil : true
             observation.isHandoverPrepared = request == jobs.preparedRequest ? true : nil
         }
+        observation.savedUnfencedLeader = cluster.rollbackDetector.lastSeen.unfencedLeader
         observation.nameConflict = duplicates.conflict
         observation.dcsRollback = cluster.rollbackDetector.rollback
         observation.hasPendingPromotionRequest = server.hasPromotionRequest ? true : nil
