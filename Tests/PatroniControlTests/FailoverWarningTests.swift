@@ -1,4 +1,4 @@
-// `patronictl failover` warns if the former primary might be running without its agent.
+// `patronictl failover` warns about split-brain and about the transactions that it can lose.
 
 import Glibc
 import Logging
@@ -15,7 +15,7 @@ import Testing
 @testable import PatroniSupport
 
 @Suite(.fewAtATime) struct FailoverWarningTests {
-    @Test func `the warning requires maintenance mode, no leader and a streaming candidate`() {
+    @Test func `the split-brain warning requires no leader and a streaming candidate`() {
         func warns(_ configuration: JSONObject, leader: MemberName? = nil, state: String? = "streaming") -> Bool {
             var member = Member(name: "beta")
             member.replicationState = state
@@ -23,13 +23,33 @@ import Testing
             cluster.members = [member]
             cluster.leader = leader.map { Leader(name: $0) }
             cluster.configuration = StoredConfiguration(values: configuration, version: KeyVersion(1))
-            return FormerPrimaryCheck.failoverWarning(promoting: "beta", in: cluster) != nil
+            return !FailoverRisks(promoting: member, in: cluster).warnings.isEmpty
         }
         #expect(warns(["pause": true]))
-        #expect(!warns([:]))
+        #expect(warns([:]))
         #expect(!warns(["pause": true], leader: "alpha"))
         #expect(!warns(["pause": true], state: nil))
         #expect(!warns(["pause": true, "standby_cluster": ["host": "remote"]]))
+    }
+
+    @Test func `the warnings state what can be lost`() {
+        func warnings(_ configuration: JSONObject = [:], _ change: (inout Cluster) -> Void) -> String {
+            var member = Member(name: "beta")
+            (member.position, member.timeline) = (LSN(1000), Timeline(1))
+            var cluster = Cluster()
+            (cluster.members, cluster.status.leaderLSN) = ([member], LSN(1000))
+            cluster.configuration = StoredConfiguration(values: configuration, version: KeyVersion(1))
+            change(&cluster)
+            return FailoverRisks(promoting: member, in: cluster).warnings.joined()
+        }
+        #expect(warnings { _ in }.isEmpty)
+        #expect(warnings { $0.status.leaderLSN = LSN(2000) }.contains("behind the highest known LSN"))
+        #expect(warnings { ($0.status.leaderLSN, $0.leader) = (LSN(2000), Leader(name: "alpha")) }.isEmpty)
+        #expect(warnings { $0.history = TimelineHistory(stored: #"[[1, 500, ""]]"#) }.contains("after timeline 1"))
+        let synchronous: JSONObject = ["synchronous_mode": true]
+        #expect(warnings(synchronous) { $0.sync = SyncState(leader: "alpha", standbys: []) }.contains("acknowledged"))
+        #expect(warnings(synchronous) { $0.sync = SyncState(leader: "alpha", standbys: ["beta"]) }.isEmpty)
+        #expect(warnings(["failsafe_mode": true]) { $0.failsafe = ["alpha": "http://alpha"] }.contains("/failsafe"))
     }
 
     /// The candidate's REST API is down, so the command writes the request to the DCS.

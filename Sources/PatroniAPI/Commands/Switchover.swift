@@ -133,7 +133,9 @@ struct SwitchoverCommand: Sendable {
 
     private func requireEligibleCandidate(for request: SwitchoverRequest) async throws(RequestRejection) {
         let members = try candidates(for: request).filter { member in
-            guard PromotionEligibility(cluster, settings).isMissingFromFailsafeKey(member.name) else { return true }
+            guard request.action == .switchover,
+                PromotionEligibility(cluster, settings).isMissingFromFailsafeKey(member.name)
+            else { return true }
             log.warning("\(member.name) \(PromotionObstacle.notInFailsafeMap)")
             return false
         }

@@ -87,10 +87,10 @@ private struct LeaderChange {
         }
         if kind == .switchover { change.leader = try await resolveLeader(view, session) }
         change.candidate = try await resolveCandidate(view, session)
-        if let candidate = change.candidate,
-            let warning = FormerPrimaryCheck.failoverWarning(promoting: MemberName(candidate), in: view.cluster)
-        {
-            session.terminal.printError(warning)
+        if kind == .failover, let member = view.cluster.member(change.candidate.map { MemberName($0) }) {
+            for warning in FailoverRisks(promoting: member, in: view.cluster).warnings {
+                session.terminal.printError(warning)
+            }
         }
         if kind == .switchover { await change.warnAboutCandidates(view, session) }
         try await confirmFailoverToAsyncReplica(change.candidate, view, session)

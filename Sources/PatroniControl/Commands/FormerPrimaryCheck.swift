@@ -1,4 +1,4 @@
-// Checks whether `patronictl resume` or `failover` could cause split-brain when the leader is missing or unreachable.
+// Checks whether `patronictl resume` could cause split-brain when the leader is missing or unreachable.
 
 import PatroniClusterModel
 import PatroniDiagnostics
@@ -33,18 +33,5 @@ enum FormerPrimaryCheck {
             if case .primary = report.server { return "\"\(name)\" is running as a primary without the leader lock" }
         }
         return nil
-    }
-
-    /// Returns a warning if `candidate` is streaming although the cluster has no leader. In maintenance mode, the
-    /// primary keeps running after its agent has stopped, and nothing demotes it in a failover.
-    static func failoverWarning(promoting candidate: MemberName, in cluster: Cluster) -> String? {
-        guard cluster.settings.isPaused, !cluster.settings.isStandbyCluster, cluster.leaderName == nil,
-            cluster.member(candidate)?.replicationState == "streaming"
-        else { return nil }
-        return """
-            WARNING: The cluster has no leader, but "\(candidate)" is still streaming. If the former primary is \
-            running without its agent, a failover causes split-brain and can lose committed transactions.
-            HINT: Start the agent on the former primary, or stop PostgreSQL on that node before you fail over.
-            """
     }
 }

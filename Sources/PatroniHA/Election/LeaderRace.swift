@@ -142,7 +142,7 @@ enum LeaderRace {
         ) {
             situation in
             guard let until = situation.ruleState.raceBackoffUntil, situation.observation.now < until,
-                !situation.isPrimary
+                !situation.isPrimary, !isManualFailoverToSelf(situation)
             else { return nil }
             return .endCycle(.backingOffAfterFailedPromotion, again: until - situation.observation.now)
         },

@@ -61,7 +61,8 @@ package struct PromotionEligibility: Sendable, Hashable {
         guard let response = peer.response else { return .unreachable }
         if !(cluster?.member(peer.name)?.tags ?? response.tags).isEligibleForPromotion { return .taggedNoFailover }
         if response.hasWatchdogFailed { return .watchdogUnusable }
-        if let key = cluster?.unreadablePlanKey, !isManualFailover(to: peer.name) { return .unreadablePlan(in: key) }
+        if isManualFailover(to: peer.name) { return nil }
+        if let key = cluster?.unreadablePlanKey { return .unreadablePlan(in: key) }
         return isMissingFromFailsafeKey(peer.name) ? .notInFailsafeMap : nil
     }
 

@@ -20,7 +20,8 @@ enum RaceComparison {
                 return nil
             }
             let wait = Decision.endCycle(.olderTimeline(own: own, recorded: recorded), again: .seconds(1))
-            guard situation.settings.allowsOlderTimeline, situation.promotionEligibility.timelineObstacle(for: own) == nil
+            guard situation.settings.allowsOlderTimeline,
+                situation.promotionEligibility.timelineObstacle(for: own) == nil
             else { return wait }
             if situation.facts.peers == nil, !situation.otherMembers.isEmpty { return .fetch(.statusOfPeers) }
             return situation.decideIfFailoverIsPossible(wait)

@@ -8,13 +8,17 @@ enum RaceUnderFailsafe {
         Rule(
             "not-in-failsafe-map",
             """
-            If failsafe mode is enabled and /failsafe does not list this member, the member is not promoted, even by a \
-            manual failover. A primary in failsafe mode contacts only the listed members, so it could be running \
-            without this member having heard from it (HA-092).
+            If failsafe mode is enabled and /failsafe does not list this member, the member is not promoted. A primary \
+            in failsafe mode contacts only the listed members, so it could be running without this member having heard \
+            from it. A manual failover is refused only if another member is, or reports, such a primary (HA-092).
             """
         ) { situation in
-            situation.promotionEligibility.isMissingFromFailsafeKey(situation.me)
-                ? .endCycle(.notInFailsafeMap, again: .seconds(1)) : nil
+            guard situation.promotionEligibility.isMissingFromFailsafeKey(situation.me) else { return nil }
+            let wait = Decision.endCycle(.notInFailsafeMap, again: .seconds(1))
+            guard LeaderRace.isManualFailoverToSelf(situation) else { return wait }
+            if situation.facts.peers == nil, !situation.otherMembers.isEmpty { return .fetch(.statusOfPeers) }
+            let responses = (situation.facts.peers ?? []).compactMap(\.response)
+            return responses.contains { !$0.isInRecovery || $0.failsafePromiseRecipient != nil } ? wait : nil
         },
         Rule(
             "promised-to-this-name",

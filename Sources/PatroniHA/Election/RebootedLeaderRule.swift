@@ -31,7 +31,8 @@ enum RebootedLeaderRule {
         if case .cluster(let cluster) = observation.dcs, let leader = cluster.leaderName, leader != observation.me {
             return nil
         }
-        return state.recoveringAsLeaderSince ?? (observation.nameConflict == .lockHeldByOtherAgent ? observation.now : nil)
+        return state.recoveringAsLeaderSince
+            ?? (observation.nameConflict == .lockHeldByOtherAgent ? observation.now : nil)
     }
 }
 

@@ -18,7 +18,9 @@ enum UnfencedLeaderRule {
             leader.name != situation.me
         else { return nil }
         if situation.facts.peers == nil, !situation.otherMembers.isEmpty { return .fetch(.statusOfPeers) }
-        if situation.facts.peers?.contains(where: { $0.name == leader.name && $0.response != nil }) == true { return nil }
+        if situation.facts.peers?.contains(where: { $0.name == leader.name && $0.response != nil }) == true {
+            return nil
+        }
         let wait = Decision.endCycle(.formerLeaderRunsWithoutAgent(leader.name), again: .seconds(1))
         if situation.observation.isStreamingFromServerWithoutAgent { return wait }
         guard leader.connectionURL != nil else { return nil }
@@ -44,7 +46,7 @@ extension Observation {
         guard let leader = unfencedLeader, let standby = server.running?.standby, standby.isStreaming,
             case .cluster(let cluster) = dcs
         else { return false }
-        guard let upstream = standby.upstream else { return false }
+        guard let upstream = standby.upstream else { return true }
         return !cluster.members.contains {
             $0.name != leader.name && $0.endpoint?.host == upstream.host && $0.endpoint?.port == upstream.port
         }

@@ -119,7 +119,8 @@ package struct DecisionCycle: Sendable, Hashable {
         case .ownPrimaryLiveness(let liveness): facts.ownPrimaryLiveness = liveness
         case .isFormerLeaderServerRunning(let isRunning):
             facts.isFormerLeaderServerRunning = isRunning
-            ruleState.formerLeaderUnreachableSince = isRunning ? nil : ruleState.formerLeaderUnreachableSince ?? observation.now
+            ruleState.formerLeaderUnreachableSince =
+                isRunning ? nil : ruleState.formerLeaderUnreachableSince ?? observation.now
         case .failsafeResponses(let responses, let lease):
             facts.failsafeResponses = responses
             observation.lease = lease

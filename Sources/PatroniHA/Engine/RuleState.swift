@@ -85,7 +85,7 @@ package struct RuleState: Sendable, Hashable, Codable {
         case hasSeenPostmaster = "hasRun", mayHavePromotionRequestFromPreviousAgent = "mayInheritPromotion",
             hasLockWithoutProofOfElection = "isLockUnverified", hasHeldLease, wasPostgresRunning = "wasRunning",
             wasInMaintenanceMode = "wasPaused", isSwitchoverCancelled, recoveringAsLeaderSince, systemIdentifier,
- formerLeaderUnreachableSince
+            formerLeaderUnreachableSince
     }
 
     package init() {}
@@ -265,7 +265,7 @@ extension RuleState {
             upstreamChangedAt = now
         case .start(.primary): configuredUpstream = nil
         case .promote:
-            configuredUpstream = nil
+            (configuredUpstream, raceBackoffUntil) = (nil, nil)
             ownTimeline = .promotionStarted
         case .clone, .reinitialize, .reinitializeFromLeader, .restart, .checkDivergence, .rewind, .copySlots,
             .majorUpgrade, .restore, .activateRestoredData, .prepareHandover:

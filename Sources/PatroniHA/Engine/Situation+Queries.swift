@@ -75,7 +75,9 @@ extension Situation {
 
     /// Whether `pg_control` shows that this member has never reached the timeline recorded in the cluster's history.
     package var isBehindRecordedTimeline: Bool {
-        guard !isLeaderInSyncKey, !isStandbyCluster, let recorded = cluster?.timeline, let own = controlData?.newestTimeline else {
+        guard !isLeaderInSyncKey, !isStandbyCluster, let recorded = cluster?.timeline,
+            let own = controlData?.newestTimeline
+        else {
             return false
         }
         return own < recorded

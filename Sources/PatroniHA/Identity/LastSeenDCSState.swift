@@ -82,7 +82,9 @@ package struct LastSeenDCSState: Sendable, Hashable {
         newestTimeline = object["newest_timeline"]?.int.flatMap(Timeline.init(number:))
         systemIdentifier = object["system_identifier"]?.string.flatMap(SystemIdentifier.init)
         leader = object["leader"]?.string.map { MemberName($0) }
-        if let name = object["unfenced_leader"]?["name"]?.string, let member = object["unfenced_leader"]?["member"]?.object {
+        if let name = object["unfenced_leader"]?["name"]?.string,
+            let member = object["unfenced_leader"]?["member"]?.object
+        {
             unfencedLeader = Member(name: MemberName(name), object: member)
         }
         plans.restore = object["restore"]?.string.flatMap(ClusterRestore.init(stored:))

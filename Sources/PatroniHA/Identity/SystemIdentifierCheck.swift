@@ -68,7 +68,8 @@ enum SystemIdentifierCheck {
                 """
             ) { situation in
                 // A data directory that belongs to the history has recorded the key, and so detects its loss as a rollback.
-                guard let cluster = situation.cluster, cluster.initialize == .absent, cluster.newestTimeline > Timeline(1),
+                guard let cluster = situation.cluster, cluster.initialize == .absent,
+                    cluster.newestTimeline > Timeline(1),
                     situation.isLeaderLockFree || situation.holdsLeaderLock, !situation.isPaused || situation.isPrimary,
                     let own = situation.systemIdentifier, situation.observation.dcsRollback?.systemIdentifier != own
                 else { return nil }

@@ -84,7 +84,8 @@ final class ActionExecutor {
             return .dcsWriteOutcome(action, await dcs.claimInitialize(by: lease.dcsRequestDeadline()))
         case .writeInitializeKey(let identifier):
             return .dcsWriteOutcome(action, await dcs.writeInitialize(identifier, by: lease.dcsRequestDeadline()))
-        case .registerNewDatabase(let identifier): return .dcsWriteOutcome(action, await registerNewDatabase(identifier))
+        case .registerNewDatabase(let identifier):
+            return .dcsWriteOutcome(action, await registerNewDatabase(identifier))
         case .removeInitializeKey:
             let outcome = await dcs.cancelInitialize(by: lease.dcsRequestDeadline())
             await bootstrapper.setAsideFailedBootstrap()

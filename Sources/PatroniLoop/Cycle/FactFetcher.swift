@@ -47,7 +47,9 @@ final class FactFetcher {
         case .ownPrimaryLiveness: return .ownPrimaryLiveness(await monitor.checkLiveness(by: now + .milliseconds(800)))
         case .serverOfFormerLeader(let name):
             let saved = cluster.rollbackDetector.lastSeen.unfencedLeader
-            guard let member = cluster.lastKnownMember(name) ?? saved else { return .isFormerLeaderServerRunning(false) }
+            guard let member = cluster.lastKnownMember(name) ?? saved else {
+                return .isFormerLeaderServerRunning(false)
+            }
             return .isFormerLeaderServerRunning(await monitor.isServerRunning(onLeader: member, by: now + .seconds(2)))
         case .upstreamSettingsCheck(let target):
             let (upstream, deadline) = (cluster.upstream(for: target, settings), now + Timeouts.query)

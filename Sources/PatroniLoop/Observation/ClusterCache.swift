@@ -38,7 +38,9 @@ final class ClusterCache {
         lastContactAt = time
         if !cluster.isLeaderLockFree {
             lastWithLeader = cluster
-        } else if let identifier = cluster.systemIdentifier, identifier != lastWithLeader?.systemIdentifier ?? identifier {
+        } else if let identifier = cluster.systemIdentifier,
+            identifier != lastWithLeader?.systemIdentifier ?? identifier
+        {
             lastWithLeader = nil
         }
     }

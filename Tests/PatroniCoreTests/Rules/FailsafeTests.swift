@@ -97,9 +97,15 @@ import Testing
             }, world: { $0.peers = [.primary("gamma")] }, fires: "leader-race/primary-alive",
             then: .settles(.primaryStillAlive("gamma"))),
         Row(
-            "a manual failover changes nothing: alpha may go on without asking us",
+            "a manual failover does not override a primary that another member reports",
             beta.cluster { $0.failsafe = ["alpha": "http://alpha:8008/patroni"] }.asked(.failover(to: "beta")),
+            world: { $0.peers = [.silent("alpha"), .standby("gamma").with { $0.failsafePromiseRecipient = "alpha" }] },
             fires: "leader-race/not-in-failsafe-map", then: .settles(.notInFailsafeMap)),
+        Row(
+            "a manual failover promotes an unlisted member if no primary is known",
+            beta.cluster { $0.failsafe = ["alpha": "http://alpha:8008/patroni"] }.asked(.failover(to: "beta")),
+            fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderLock, .clearFailoverRequest],
+            then: .begins(.promote)),
         Row(
             "with failsafe mode switched off, a member outside the map leads",
             beta.cluster { $0.failsafe = ["alpha": "http://alpha:8008/patroni"] }

@@ -39,7 +39,7 @@ import Testing
             }, fires: "switching-over/nobody-can", doing: [.clearFailoverRequest], then: .settles(.leading)),
         Row(
             "a candidate that /failsafe doesn't list would never take the key",
-            .primary.failsafeOn.asked(.failover(to: "gamma")).cluster { $0.failsafe?["gamma"] = nil },
+            .primary.failsafeOn.asked(.switchover(to: "gamma")).cluster { $0.failsafe?["gamma"] = nil },
             fires: "switching-over/nobody-can", doing: [.clearFailoverRequest], then: .settles(.leading)),
         Row(
             "a candidate too far behind",

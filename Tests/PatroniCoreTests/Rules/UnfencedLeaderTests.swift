@@ -4,11 +4,23 @@ import Testing
 
 @testable import PatroniClusterModel
 @testable import PatroniHA
+@testable import PatroniSupport
 
 @Suite("Unfenced former leader") struct UnfencedLeaderTests {
     static let rule = "leader-race/unfenced-former-leader"
-    static let resumed = Observation.standby.unlocked.with {
+    static let resumed = Observation.standby.server(.standby(streaming: false)).unlocked.with {
         $0.lastClusterWithLeader?.change("alpha") { $0.isPaused = true }
+    }
+
+    /// The agent was restarted after the leader's keys had expired.
+    static func restarted(streamingFrom host: String?) -> Observation {
+        let progress = StandbyProgress(
+            received: LSN(100), replayed: LSN(100), replicationState: host.map { _ in "streaming" },
+            upstream: host.map { Endpoint(host: $0, port: 5432) })
+        return resumed.cluster { $0.members.removeFirst() }.with {
+            $0.server = .running(RunningServer(recovery: .standby(progress), timeline: Timeline(1), version: 150_018))
+            ($0.lastClusterWithLeader, $0.savedUnfencedLeader) = (nil, Member(name: "alpha"))
+        }
     }
 
     static let rows: [Row] = [
@@ -23,8 +35,27 @@ import Testing
             world: { $0.isFormerLeaderServerRunning = true }, fires: rule,
             then: .settles(.formerLeaderRunsWithoutAgent("alpha"))),
         Row(
-            "a former leader whose server is down is replaced", resumed, fires: "leader-race/healthiest",
+            "one failed probe proves nothing", resumed, fires: rule,
+            then: .settles(.confirmingFormerLeaderIsDown("alpha"))),
+        Row(
+            "a former leader whose server has been down for retry_timeout is replaced", resumed,
+            memory: { $0.formerLeaderUnreachableSince = .start - .seconds(10) }, fires: "leader-race/healthiest",
             doing: [.acquireLeaderLock], then: .begins(.promote)),
+        Row(
+            "a connected WAL receiver outweighs failed probes", resumed.server(.standby()),
+            memory: { $0.formerLeaderUnreachableSince = .start - .seconds(10) }, fires: rule,
+            then: .settles(.formerLeaderRunsWithoutAgent("alpha"))),
+        Row(
+            "a restarted agent probes the saved address",
+            restarted(streamingFrom: nil).with { $0.savedUnfencedLeader = .primary("alpha") },
+            world: { $0.isFormerLeaderServerRunning = true }, fires: rule,
+            then: .settles(.formerLeaderRunsWithoutAgent("alpha"))),
+        Row(
+            "without a saved address, the WAL receiver is the evidence", restarted(streamingFrom: "alpha"),
+            fires: rule, then: .settles(.formerLeaderRunsWithoutAgent("alpha"))),
+        Row(
+            "streaming from another replica is not evidence", restarted(streamingFrom: "gamma"),
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "a former leader whose agent reports a replica is replaced", resumed,
             world: {
@@ -42,4 +73,27 @@ import Testing
     ]
 
     @Test(arguments: rows) func `decides as the table states`(_ row: Row) { row.check() }
+
+    @Test func `a successful probe restarts the wait`() {
+        var state = RuleState()
+        state.formerLeaderUnreachableSince = .start - .seconds(9)
+        let cycle = Transcript.of(Self.resumed, state, World(isFormerLeaderServerRunning: true)).turn
+        #expect(cycle.ruleState.formerLeaderUnreachableSince == nil)
+    }
+
+    @Test func `the leader is saved until its own key shows that it has left maintenance mode`() throws {
+        var (detector, cluster) = (DCSRollbackDetector(), Cluster.healthy)
+        cluster.change("alpha") { $0.isPaused = true }
+        detector.observe(cluster, me: "beta", at: .start, ClusterSettings())
+        cluster.members.removeFirst()
+        detector.observe(cluster, me: "beta", at: .start, ClusterSettings())
+        cluster.leader = nil
+        detector.observe(cluster, me: "beta", at: .start, ClusterSettings())
+        let saved = try #require(try LastSeenDCSState(detector.lastSeen.serialized(for: "beta"), of: "beta"))
+        #expect(saved.unfencedLeader?.endpoint == Member.primary("alpha").endpoint)
+        #expect(saved.unfencedLeader == detector.lastSeen.unfencedLeader)
+
+        detector.observe(.healthy, me: "beta", at: .start, ClusterSettings())
+        #expect(detector.lastSeen.unfencedLeader == nil)
+    }
 }

@@ -1,0 +1,56 @@
+// The election while a leader that has rebooted within `ttl` is in crash recovery.
+
+import Testing
+
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
+
+@Suite("Rebooted leader") struct RebootedLeaderTests {
+    private static let replica = Observation.standby.server(.standby(streaming: false)).unlocked
+    private static let recovering = PeerStatus.standby("alpha").with {
+        ($0.position, $0.timeline, $0.isRecoveringAsLeader) = (nil, nil, true)
+    }
+
+    static let rows: [Row] = [
+        Row(
+            "an asynchronous replica waits", replica, world: { $0.peers = [recovering] },
+            fires: "leader-race/former-leader-is-recovering", then: .settles(.formerLeaderIsRecovering("alpha"))),
+        Row(
+            "the wait ends after primary_start_timeout", replica,
+            memory: { $0.leaderLockFreeSince = .start - .seconds(300) }, world: { $0.peers = [recovering] },
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
+        Row(
+            "a synchronous standby does not wait",
+            replica.settings { $0.synchronousMode = .on }
+                .cluster { $0.sync = SyncState(leader: "alpha", standbys: ["beta"]) },
+            world: { $0.peers = [recovering] }, fires: "leader-race/healthiest", doing: [.acquireLeaderLock],
+            then: .begins(.promote)),
+        Row(
+            "a manual failover ends the wait", replica.asked(.failover(to: "beta")), world: { $0.peers = [recovering] },
+            fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderLock, .clearFailoverRequest],
+            then: .begins(.promote)),
+    ]
+
+    @Test(arguments: rows) func `decides as the table states`(_ row: Row) { row.check() }
+
+    @Test func `the leader reports its recovery until it runs, fails, is replaced or times out`() {
+        let starting = Observation.crashedPrimary.unlocked.server(.starting)
+        func isReported(after later: Observation, hasSeenLock: Bool = true) -> Bool {
+            var state = RuleState()
+            state.update(
+                with: Observation.crashedPrimary.noLease.with {
+                    $0.nameConflict = hasSeenLock ? .lockHeldByOtherAgent : nil
+                })
+            state.update(with: starting)
+            state.update(with: later)
+            return state.isRecoveringAsLeader(at: later.now, later.settings)
+        }
+        #expect(isReported(after: starting))
+        #expect(!isReported(after: starting, hasSeenLock: false))
+        #expect(!isReported(after: starting.server(.standby())))
+        #expect(!isReported(after: starting.server(.stopped)))
+        #expect(!isReported(after: starting.ledBy("beta")))
+        #expect(!isReported(after: starting.with { $0.now = .start + .seconds(300) }))
+    }
+}
