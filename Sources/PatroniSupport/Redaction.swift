@@ -25,15 +25,11 @@ package enum Redaction {
         .map { Array($0.utf8) }
 
     private static func isSecret(_ key: String) -> Bool {
-        let name = lowercasedBytes(key)
+        let name = key.asciiLowercasedBytes
         return containsSecretWord(name) || name.reversed().starts(with: "command".utf8.reversed())
     }
 
     /// Names are compared as bytes, because a search by character would dominate the cost of a flight record.
-    private static func lowercasedBytes(_ name: String) -> [UInt8] {
-        name.utf8.map { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) ? $0 | 0x20 : $0 }
-    }
-
     private static func containsSecretWord(_ name: [UInt8]) -> Bool {
         secretWords.contains { word in name.indices.contains { name[$0] == word[0] && name[$0...].starts(with: word) } }
     }
@@ -84,7 +80,7 @@ package enum Redaction {
         while let equals = rest.firstIndex(of: "=") {
             let before = rest[..<equals].reversed().drop { $0 == " " }
             let reversed = before.prefix { $0.properties.isAlphabetic || ("0"..."9").contains($0) || $0 == "_" }
-            let name = lowercasedBytes(String(String.UnicodeScalarView(reversed.reversed())))
+            let name = String(String.UnicodeScalarView(reversed.reversed())).asciiLowercasedBytes
             out += rest[...equals]
             rest = rest[rest.index(after: equals)...]
             guard containsSecretWord(name) || name.elementsEqual("passfile".utf8) else { continue }

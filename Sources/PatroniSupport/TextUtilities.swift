@@ -16,6 +16,11 @@ extension BidirectionalCollection {
 }
 
 extension String {
+    /// The UTF-8 bytes, with only the ASCII letters converted to lower case.
+    package var asciiLowercasedBytes: [UInt8] {
+        utf8.map { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) ? $0 | 0x20 : $0 }
+    }
+
     /// Percent-encodes the string. Keep slashes for a URL path, and encode them for a query.
     package func urlEscaped(keepingSlashes: Bool = true) -> String {
         var out = ""

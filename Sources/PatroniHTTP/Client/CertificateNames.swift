@@ -3,6 +3,7 @@
 import NIOCore
 import NIOSSL
 import PatroniPlatform
+import PatroniSupport
 
 /// The DNS names and IP addresses for which a certificate was issued. This type replaces NIOSSL's host name check,
 /// which accepts any certificate that contains the peer's IP address and rejects host names with underscores.
@@ -55,7 +56,7 @@ package struct CertificateNames: Sendable {
 
     /// Splits a host name at its dots and lowercases the parts. A trailing dot is ignored.
     private static func dnsLabels(of name: String) -> [[UInt8]] {
-        var bytes = name.utf8.map { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) ? $0 | 0x20 : $0 }
+        var bytes = name.asciiLowercasedBytes
         if bytes.last == UInt8(ascii: ".") { bytes.removeLast() }
         return bytes.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false).map { Array($0) }
     }
