@@ -18,6 +18,8 @@ import Testing
         defer { try? FileTree.remove(FilePath(folder)) }
         let (programs, data) = (folder + "/bin", folder + "/data")
         try FileTree.create(FilePath(programs))
+        // Root runs the programs as another user.
+        for directory in [folder, programs] { try FileOwnership.setMode(0o755, of: FilePath(directory)) }
         for name in ["pg_ctl", "initdb", "pg_controldata", "pg_basebackup", "postgres", "pg_isready"] {
             try AtomicFile.write(
                 FilePath("\(programs)/\(name)"), "#!/bin/sh\necho 'postgres (PostgreSQL) 15.3 (Debian)'\n", mode: 0o755)

@@ -16,7 +16,10 @@ extension Preflight {
         if user == 0 {
             return PreflightFinding(
                 "user", .failure, "PostgreSQL cannot run as root",
-                remedy: "Start patroni as the user that owns the data directory.")
+                remedy: """
+                    Start patroni as the user that owns the data directory. The control file and the login to \
+                    PostgreSQL are checked only for that user.
+                    """)
         }
         if let found = SystemUser.current { return .ok("user", "\(found.name) (UID \(user))") }
         let isNeeded = !FileReading.exists(postgresSettings.dataDirectory.appending("PG_VERSION"))

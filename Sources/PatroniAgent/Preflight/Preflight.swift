@@ -33,10 +33,12 @@ struct Preflight: Sendable {
         var findings = configurationFindings + [restAPIProtectionFinding, systemUserFinding]
         findings.append(binariesFinding(version))
         findings += await offPool { dataDirectoryFindings(binaryVersion: version) }
-        findings += [await controlDataFinding()].compactMap { $0 }
+        // Root neither runs pg_controldata nor logs in, because libpq loads a library that `sslkey` names.
+        let isRoot = SystemInfo.isSuperuser
+        if !isRoot { findings += [await controlDataFinding()].compactMap { $0 } }
         findings += await offPool { [configurationDirectoryFinding].compactMap { $0 } + writablePathFindings }
         findings.append(await postgresPortFinding(server))
-        findings += [await connectionFinding(isRunning: server != nil)].compactMap { $0 }
+        findings += [await connectionFinding(isRunning: server != nil && !isRoot)].compactMap { $0 }
         findings += await debianRegistrationAndRemovalFindings()
         let restPort = await restPortFinding()
         findings.append(restPort)

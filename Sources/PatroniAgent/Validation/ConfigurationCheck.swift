@@ -114,6 +114,10 @@ struct ConfigurationCheck: Sendable {
             return "data dir for the cluster is not empty, but doesn't contain \"pg_wal\" directory"
         }
         guard let installed = await binaries.majorVersion(by: SystemClock().now + .seconds(10)) else {
+            if await binaries.isInaccessibleWithoutRoot(by: SystemClock().now + .seconds(10)) {
+                Output.printError("warning: \(binaries.versionNotCheckedMessage)")
+                return nil
+            }
             return "could not determine the version of \"\(binaries.path(.postgres))\""
         }
         if installed == version { return nil }
