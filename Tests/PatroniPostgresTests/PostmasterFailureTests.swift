@@ -102,7 +102,9 @@ import Testing
             """
         let messages = ServerLogText(log).messages
         #expect(messages.map { $0.clientRejection?.hasSuffix("expired") } == [true, false, nil])
-        #expect(messages[1].clientRejection?.contains("mistyped") == false && !messages[1].isAboutServer)
+        #expect(
+            messages[1].clientRejection?.contains("mistyped") == false
+                && messages[1].allowedText?.contains("mistyped") == false)
     }
 
     @Test func `tables and JSON are read like lines`() {

@@ -21,7 +21,7 @@ struct MemberReportCollector: MemberReportCollecting {
             let agentLog = local.log.options.directory.flatMap { Self.lastLines(of: $0.appending("patroni.log")) }
             let texts = [
                 ("agent.log", agentLog ?? LogSystem.recentLines.map { $0 + "\n" }.joined()),
-                ("postgresql.log", ServerLogFile.current(in: local.postgres.dataDirectory).excerptWithoutStatements()),
+                ("postgresql.log", ServerLogFile.current(in: local.postgres.dataDirectory).excerpt()),
                 ("flight.jsonl", Self.lastLines(of: local.flightRecord.path)),
                 ("versions.txt", Self.versions(dataDirectory: local.postgres.dataDirectory)),
             ]

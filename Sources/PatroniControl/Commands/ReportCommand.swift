@@ -7,6 +7,7 @@ import PatroniConfiguration
 import PatroniDiagnostics
 import PatroniHTTP
 import PatroniPlatform
+import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 
@@ -43,6 +44,8 @@ struct ReportCommand: ControlCommand {
             switch response {
             case .success(let found):
                 for (file, text) in found.pairs { files[directory + Self.fileName(file)] = text.string }
+                let log = found["postgresql.log"]?.string
+                files[directory + "postgresql.log"] = await offPool { log.map(ServerLogExcerpt.filtering) }
             case .failure(let error):
                 gaps.append("could not get the files of \(member): \(error.reason)")
                 files[directory + "status.json"] = facts.responses[member]?.statusPage.map { scrubber.scrub($0).text() }

@@ -161,27 +161,38 @@ final class HealthInspector {
     }
 
     private func recentErrors(in directory: FilePath) async -> [ClusterProblem] {
-        let messages = await offPool { [logErrors] in logErrors.recentMessages(in: .current(in: directory)) }
+        let reportsReadOnly = status.isPrimary && !isLogMarkOutdated
+        return await offPool { [logErrors, name] in
+            Self.problems(
+                in: logErrors.recentMessages(in: .current(in: directory)), on: name, reportsReadOnly: reportsReadOnly)
+        }
+    }
+
+    /// Problems are public and part of `patronictl report`, so they quote only allowed text. This call can block.
+    nonisolated static func problems(in messages: [ServerLogText.Message], on name: MemberName, reportsReadOnly: Bool)
+        -> [ClusterProblem]
+    {
+        func text(_ message: ServerLogText.Message) -> String { message.allowedText ?? ServerLogText.omittedText }
         func problem(_ code: ProblemCode, _ text: String, _ advice: String) -> ClusterProblem {
             let quoted = Redaction.redactText(text).escapedForDisplay
             return ClusterProblem(
                 code, on: name, message: "PostgreSQL on \(name) has logged in the last minute: \(quoted)".withFullStop,
                 advice: advice)
         }
-        let rejections = messages.compactMap {
-            $0.isReadOnlyError && status.isPrimary && !isLogMarkOutdated ? $0.text : $0.clientRejection
-        }
+        let rejection = messages.reversed().lazy.compactMap {
+            $0.isReadOnlyError && reportsReadOnly ? text($0) : $0.clientRejection
+        }.first
         // A single failure is often an administrator's typing error.
         let failures = Dictionary(grouping: messages.filter(\.isStatementFailure), by: \.text)
-        let repeated = failures.filter { $0.value.count >= 3 }.keys.min()
+        let repeated = failures.filter { $0.value.count >= 3 }.min { $0.key < $1.key }?.value.first
         return [
-            repeated.map { problem(.statementsFail, $0, "Check whether that affects an application.") },
+            repeated.map { problem(.statementsFail, text($0), "Check whether that affects an application.") },
             messages.last(where: \.isSystemError).map {
                 let remedy = "A data page is corrupt. Check the storage, and switch over to an intact replica."
                 return problem(
-                    .serverError, $0.text, $0.text.hasPrefix("invalid page") ? remedy : "See its log for the details.")
+                    .serverError, text($0), $0.text.hasPrefix("invalid page") ? remedy : "See its log for the details.")
             },
-            rejections.last.map { problem(.clientsRejected, $0, "Check whether that client is an application.") },
+            rejection.map { problem(.clientsRejected, $0, "Check whether that client is an application.") },
         ].compactMap(\.self)
     }
 

@@ -8,6 +8,7 @@ package struct ServerLogFile: Sendable {
     /// A value of `log_destination`.
     var format = "stderr"
     var path: FilePath
+    var isOfCollector = false
 
     static let listName = "current_logfiles"
 
@@ -21,7 +22,7 @@ package struct ServerLogFile: Sendable {
         // A line has the form `stderr log/postgresql.log`. If there are several formats, the first is used.
         let words = text.prefix { !$0.isNewline }.split(separator: " ", maxSplits: 1).map { String($0) }
         guard words.count == 2 else { return nil }
-        return ServerLogFile(format: words[0], path: dataDirectory.pushing(FilePath(words[1])))
+        return ServerLogFile(format: words[0], path: dataDirectory.pushing(FilePath(words[1])), isOfCollector: true)
     }
 
     /// Zero if the log is not a regular file.
@@ -34,22 +35,24 @@ package struct ServerLogFile: Sendable {
     func tail() -> ServerLogText? {
         guard let lines = lastLines(bytes: 1 << 16) else { return nil }
         // In every locale, each start first logs the server version. Earlier lines belong to a previous start.
-        let start = lines.lastIndex { $0.contains("PostgreSQL ") && $0.contains(", compiled by ") } ?? 0
-        return ServerLogText(lines[start...].joined(separator: "\n"), format: format)
+        let start = lines.lastIndex { $0.contains("PostgreSQL ") && $0.contains(", compiled by ") }
+        var log = ServerLogText(lines[(start ?? 0)...].joined(separator: "\n"), format: format)
+        // A new file of the logging collector has no such line either. The agent's standard error lacks it if the server
+        // has failed early.
+        log.isTruncated = start == nil && (size > 1 << 16 || isOfCollector)
+        return log
     }
 
-    /// Returns the last messages without those that can contain SQL text or rows, or nil if the log is not a regular
-    /// file.
-    package func excerptWithoutStatements() -> String? {
+    /// Returns the allowed part of the last messages, or nil if the log is not a regular file.
+    package func excerpt() -> String? {
         lastLines(bytes: 1 << 18).map { lines in
-            ServerLogText(lines.joined(separator: "\n"), format: format).messages.filter(\.isAboutServer)
-                .map { "\($0.prefix)\($0.severity):  \($0.text)\n" }.joined()
+            ServerLogExcerpt.text(of: ServerLogText(lines.joined(separator: "\n"), format: format))
         }
     }
 
-    private func lastLines(bytes: Int) -> [Substring]? {
+    private func lastLines(bytes: Int) -> [String]? {
         guard (try? FileReading.kind(path)) == .file, let end = try? FileReading.tail(of: path, atMost: bytes)
         else { return nil }
-        return String(decoding: end, as: UTF8.self).split(whereSeparator: \.isNewline)
+        return end.split(separator: UInt8(ascii: "\n")).map { String(decoding: $0, as: UTF8.self) }
     }
 }

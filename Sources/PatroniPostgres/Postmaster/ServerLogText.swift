@@ -13,21 +13,17 @@ struct ServerLogText: Sendable, Hashable {
         /// What precedes the severity, such as the time.
         var prefix = ""
 
-        /// False for a message that can contain SQL text, rows or the value of a setting.
-        var isAboutServer: Bool {
-            let quoting = ["statement:", "execute ", "duration:", "parameter \"", "fastpath ", "archive command"]
-            if text.hasPrefix("password authentication failed"), clientRejection?.hasPrefix(text) != true {
-                return false
-            }
-            return (severity == "LOG" || isFatal) && !quoting.contains { text.hasPrefix($0) }
-        }
+        var sqlState: String?
+
+        /// The text without anything that could be data, or nil if the message is unknown. This call can block.
+        var allowedText: String? { MessageAllowlist.text(of: text) }
 
         var isFatal: Bool { severity == "FATAL" || severity == "PANIC" }
 
         /// Whether the error terminated only a client session or the WAL receiver, and not the server.
         var isSessionError: Bool { Self.sessionErrorPrefixes.contains { text.hasPrefix($0) } }
 
-        /// Whether the error concerns the server's files or resources. Such a message contains no data.
+        /// Whether the error concerns the server's files or resources.
         var isSystemError: Bool {
             guard severity == "ERROR" || isFatal else { return false }
             let isAboutDataFile =
@@ -43,6 +39,10 @@ struct ServerLogText: Sendable, Hashable {
                 return nil
             }
             if text.hasPrefix("role \""), text.hasSuffix("does not exist") { return nil }
+            // Only the details show that the role exists.
+            guard text.hasPrefix("password authentication failed"), !details.isEmpty else {
+                return allowedText ?? ServerLogText.omittedText
+            }
             if details.contains(where: { $0.contains("has an expired password") }) {
                 return "\(text): the password has expired"
             }
@@ -56,7 +56,7 @@ struct ServerLogText: Sendable, Hashable {
             "permission denied for", "sorry, too many clients", "remaining connection slots",
         ]
 
-        /// Whether a statement has failed because of a limit or a missing object. Such a message contains no data.
+        /// Whether a statement has failed because of a limit or a missing object.
         var isStatementFailure: Bool {
             severity == "ERROR"
                 && (Self.statementFailurePrefixes.contains { text.hasPrefix($0) }
@@ -95,14 +95,22 @@ struct ServerLogText: Sendable, Hashable {
         var textWithDetails: String { details.isEmpty ? text : "\(text) (\(details.joined(separator: " ")))" }
     }
 
+    static let omittedText = "(a message that might contain data)"
+
     private(set) var messages: [Message] = []
+    /// Whether earlier messages of the same server run are missing.
+    var isTruncated = false
 
     /// Parses a log. `format` is a value of `log_destination`.
     init(_ text: String, format: String = "stderr") {
         switch format {
         case "csvlog":
-            for row in Self.parseCSV(text) where row.count > 18 {
-                add(row[11], row[13], [14, 15, 18].map { row[$0] }, prefix: row[0] + " ")
+            // If the text starts inside a quoted field, the quotes of all later rows would be reversed.
+            let lines = text.splitAtLineFeeds().drop {
+                !MessageAllowlist.hasShape(String($0.prefix(19)), "dddd-dd-dd dd:dd:dd") || !$0.contains(",")
+            }
+            for row in Self.parseCSV(lines.joined(separator: "\n")) where row.count > 18 {
+                add(row[11], row[13], [14, 15, 18].map { row[$0] }, prefix: "\(row[0]) [\(row[3])] ", state: row[12])
             }
         case "jsonlog":
             for line in text.split(whereSeparator: \.isNewline) {
@@ -112,15 +120,24 @@ struct ServerLogText: Sendable, Hashable {
                 add(
                     severity, json["message"]?.string ?? "",
                     ["detail", "hint", "context"].map { json[$0]?.string ?? "" },
-                    prefix: (json["timestamp"]?.string ?? "") + " ")
+                    prefix: "\(json["timestamp"]?.string ?? "") [\(json["pid"]?.text() ?? "")] ",
+                    state: json["state_code"]?.string)
             }
-        default: for line in text.split(whereSeparator: \.isNewline) { read(String(line)) }
+        // PostgreSQL indents the continuation of a message only after a line feed.
+        default: for line in text.splitAtLineFeeds() { read(String(line)) }
         }
     }
 
-    private mutating func add(_ severity: String, _ text: String, _ details: [String], prefix: String) {
+    private mutating func add(_ severity: String, _ text: String, _ details: [String], prefix: String, state: String?) {
         messages.append(
-            Message(severity: severity, text: text, details: details.filter { !$0.isEmpty }, prefix: prefix))
+            Message(
+                severity: severity, text: text, details: details.filter { !$0.isEmpty }, prefix: prefix,
+                sqlState: state.flatMap { Self.isSQLState($0) ? $0 : nil }))
+    }
+
+    /// Every SQLSTATE has a digit, which distinguishes it from a word such as pgaudit's `AUDIT`.
+    private static func isSQLState(_ text: String) -> Bool {
+        text.utf8.count == 5 && text.allSatisfy { $0.isNumber || $0.isUppercase } && text.contains(where: \.isNumber)
     }
 
     private mutating func read(_ line: String) {
@@ -132,7 +149,13 @@ struct ServerLogText: Sendable, Hashable {
         case "STATEMENT", "QUERY", "LOCATION": break
         case "DETAIL", "HINT", "CONTEXT":
             if let last = messages.indices.last { messages[last].details.append(text) }
-        default: add(word, text, [], prefix: String(line[..<mark.lowerBound].dropLast(word.count)))
+        default:
+            // With `log_error_verbosity = verbose`, the SQLSTATE precedes the text.
+            let state = String(text.prefix(5))
+            let isVerbose = Self.isSQLState(state) && text.dropFirst(5).hasPrefix(": ")
+            add(
+                word, isVerbose ? String(text.dropFirst(7)) : text, [],
+                prefix: String(line[..<mark.lowerBound].dropLast(word.count)), state: isVerbose ? state : nil)
         }
     }
 
@@ -159,16 +182,28 @@ struct ServerLogText: Sendable, Hashable {
         return rows + [row]
     }
 
+    /// Whether clients might have caused some of the messages. This call can block.
+    private var mightHaveSessions: Bool {
+        for text in messages.reversed().lazy.map({ $0.allowedText ?? "" }) {
+            if text.hasPrefix("database system is ready to accept") { return true }
+            if text.hasPrefix("starting PostgreSQL") { return false }
+        }
+        return isTruncated
+    }
+
     /// The last fatal error of a server process, unless streaming has started since.
     var currentServerError: String? {
         let last = messages.last { $0.isFatal && !$0.isClientError || $0.text.hasPrefix("started streaming WAL") }
         guard let last, last.isFatal else { return nil }
+        // The WAL receiver's errors are about another server, and its address and answer are needed for a diagnosis.
+        guard last.isSessionError || !mightHaveSessions else { return last.allowedText ?? Self.omittedText }
         return Redaction.redactText(last.text.split(whereSeparator: \.isNewline).joined(separator: " "))
     }
 
     /// The reason why the server exited, as one line with passwords redacted, or nil if the log has none.
     var exitReason: String? {
         guard let last = messages.lastIndex(where: { $0.isFatal && !$0.isSessionError }) else { return nil }
+        if mightHaveSessions { return messages[last].allowedText }
         // For "configuration file … contains errors", the preceding messages describe the actual errors.
         let isSummary = messages[last].text.hasSuffix("contains errors")
         let reasons = messages[..<last].reversed().prefix { message in
