@@ -14,7 +14,7 @@ struct PgUpgrade: Sendable {
     /// Returns session settings for PostgreSQL's tools. They override the timeouts and defaults of the server, database
     /// and role.
     static func environment(version: Int) -> [String: String] {
-        ["PGOPTIONS": SessionParameters(version: version * 10000).pgOptionsValue + " -c role=none"]
+        ["PGOPTIONS": SessionParameters(version: version * 10000).pgOptionsValue]
     }
 
     /// Returns pg_upgrade's output.

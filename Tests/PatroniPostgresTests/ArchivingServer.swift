@@ -43,7 +43,7 @@ struct ArchivingServer {
 
     @discardableResult
     func sql(_ statements: String...) async throws -> String? {
-        let session = try await SQLConnection.open(connection, by: soon())
+        let session = try await SQLConnection.openAsApplication(connection, by: soon())
         var result: String?
         for statement in statements { result = try await session.execute(statement, by: soon()).first?[0] }
         await session.close()

@@ -37,8 +37,8 @@ import Testing
             try await new.value("ALTER SYSTEM SET max_standby_streaming_delay = -1")
             try await new.value("SELECT pg_reload_conf()")
             let database = try await new.database()
-            let blocking = try await SQLConnection.open(new.superuser, by: soon())
-            let idle = try await SQLConnection.open(new.superuser, by: soon())
+            let blocking = try await SQLConnection.openAsApplication(new.superuser, by: soon())
+            let idle = try await SQLConnection.openAsApplication(new.superuser, by: soon())
             try await blocking.execute(query, by: soon())
             #expect(try #require(await status(database)?.standby).isReplayBlocked == nil)
             for statement in conflicting + ["INSERT INTO t VALUES (2)"] { try await old.value(statement) }
@@ -56,7 +56,7 @@ import Testing
         try await withMembers(old, new) {
             try await old.bootstrap()
             try await old.value("CREATE TABLE t (id int)")
-            let batch = try await SQLConnection.open(old.superuser, by: soon())
+            let batch = try await SQLConnection.openAsApplication(old.superuser, by: soon())
             let savepoints = String(repeating: "SAVEPOINT s; INSERT INTO t VALUES (0);", count: 70)
             try await batch.execute("BEGIN; " + savepoints, by: soon())
             try await new.clone(from: old)
@@ -89,7 +89,7 @@ import Testing
 
             try await promote(database)
             #expect(try await new.value("SELECT string_agg(id::text, ',') FROM t") == "1")
-            let writer = try await SQLConnection.open(new.superuser, by: soon())
+            let writer = try await SQLConnection.openAsApplication(new.superuser, by: soon())
             let insert = Task { try await writer.execute("INSERT INTO t VALUES (2)", by: soon()) }
             defer { insert.cancel() }
             try await eventually("the commit waits for a standby") {

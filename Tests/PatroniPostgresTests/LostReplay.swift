@@ -107,7 +107,7 @@ extension TestMember {
     func connect(to database: String) async throws -> SQLConnection {
         var parameters = superuser
         parameters["dbname"] = database
-        let connection = try await SQLConnection.open(parameters, by: soon())
+        let connection = try await SQLConnection.openAsApplication(parameters, by: soon())
         try await connection.execute("SET client_encoding = 'UTF8'", by: soon())
         return connection
     }

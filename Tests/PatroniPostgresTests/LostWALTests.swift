@@ -32,7 +32,7 @@ import Testing
     }
 
     private func run(_ server: TestServer, _ sql: String) async throws -> String? {
-        let open = try await SQLConnection.open(connection(server), by: soon())
+        let open = try await SQLConnection.openAsApplication(connection(server), by: soon())
         let rows = try await open.execute(sql, by: soon())
         await open.close()
         return rows.first?[0]
@@ -63,7 +63,7 @@ import Testing
                 INSERT INTO emptied SELECT generate_series(1, 10);
                 """)
             // Open at the fork: half of its rows are written before.
-            let early = try await SQLConnection.open(connection(server), by: soon())
+            let early = try await SQLConnection.openAsApplication(connection(server), by: soon())
             _ = try await early.execute("BEGIN; INSERT INTO t VALUES (100), (101)", by: soon())
             _ = try await run(server, "INSERT INTO t VALUES (1)")
             let fork = try await position(server)

@@ -1,7 +1,9 @@
 // The agent's sessions work under unusual server defaults, and still report those defaults.
 
 import PatroniConfiguration
+import PatroniPlatform
 import PatroniPorts
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -18,6 +20,38 @@ import Testing
 
     private static func configure(_ settings: inout PostgresSettings) {
         for (name, value) in defaults { settings.parameters[name] = .string(value) }
+    }
+
+    @Test func `a session does not call an ordinary role's operator, even while it reads configured settings`()
+        async throws
+    {
+        let one = try TestMember("one")
+        try await withMembers(one) {
+            try await one.bootstrap()
+            try await one.value(
+                """
+                CREATE ROLE plain;
+                CREATE FUNCTION public.planted(name, name) RETURNS text LANGUAGE sql AS $$SELECT 'planted'$$;
+                CREATE OPERATOR public.|| (function = public.planted, leftarg = name, rightarg = name);
+                ALTER DATABASE postgres SET role = plain; ALTER DATABASE postgres SET search_path = public, pg_catalog
+                """)
+            let sql = "SELECT current_user || session_user, current_setting('lock_timeout')"
+            var parameters = one.superuser
+            parameters["options"] = "-c search_path=public -c lock_timeout=1s"
+            for (target, timeout) in [(one.superuser, "0"), (parameters, "1s")] {
+                let connection = try await SQLConnection.open(target, by: soon())
+                let row = try await connection.query(sql, by: soon()).first
+                #expect(row?[0] == "adminadmin" && row?[1] == timeout)
+                #expect(try await connection.queryWithConfiguredSettings(sql, by: soon()).first?[0] == "adminadmin")
+                await connection.close()
+            }
+
+            let environment = ["PGOPTIONS": SessionParameters(version: installedVersion).pgOptionsValue]
+            let psql = try await one.programs.run(
+                one.programs.binDirectory.appending("psql").string, ["-XAtc", sql, one.superuser.text],
+                environment: environment, by: soon())
+            #expect(psql.output == "adminadmin|0\n", "\(psql)")
+        }
     }
 
     @Test func `bootstrap, status and queries to the leader do not depend on server defaults`() async throws {

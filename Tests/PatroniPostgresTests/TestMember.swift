@@ -149,7 +149,7 @@ final class TestMember: Sendable {
     /// One value from this server, asked as the superuser.
     @discardableResult
     func value(_ sql: String) async throws -> String? {
-        let connection = try await SQLConnection.open(superuser, by: soon())
+        let connection = try await SQLConnection.openAsApplication(superuser, by: soon())
         let rows = try await connection.execute(sql, by: soon())
         await connection.close()
         return rows.first?[0]

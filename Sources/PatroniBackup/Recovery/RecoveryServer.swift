@@ -130,14 +130,15 @@ package struct RecoveryServer: Sendable {
     /// Runs statements on the stopped data directory in single-user mode, which requires no role and no password.
     package func execute(_ statements: [String], in database: String = "template1") async throws(BackupError) {
         // The encoding keeps line breaks from ending a statement, and passwords from appearing in an error message.
-        let input = statements.map { statement in
+        let lines = statements.map { statement in
             let hex = statement.utf8.map { $0.zeroPadded(2, radix: 16) }.joined()
             return "DO $$BEGIN EXECUTE pg_catalog.convert_from('\\x\(hex)', 'UTF8'); END$$\n"
         }
+        let input = SessionParameters.securitySQL + "\n" + lines.joined()
         let options = ["-c", "exit_on_error=on", "-c", "log_error_verbosity=terse", "--", database]
         let command = [workspace.binaries.path(.postgres), "--single"] + serverArguments + options
         let result = try await withIsolatedConfiguration(try await recordedSettings()) { () async throws(BackupError) in
-            try await workspace.run(#"exec "$@""#, command, input: input.joined(), by: time.now + .seconds(3600))
+            try await workspace.run(#"exec "$@""#, command, input: input, by: time.now + .seconds(3600))
         }
         if !result.isSuccess {
             throw BackupError("could not use database \"\(database)\" in the restored data: \(result.errorSummary)")

@@ -17,23 +17,23 @@ struct Drill {
 
     func run(_ cluster: Cluster) async throws(ControlError) -> DrillReport {
         // The timestamp keeps the table name unique even if two drills run concurrently.
-        let table = "patroni_drill_\(session.now.microseconds)"
+        let table = try await DrillTable(named: "patroni_drill_\(session.now.microseconds)", in: connectionString)
         let writer = DrillWriter(connectionString, table: table, time: time)
-        _ = try await writer.execute("CREATE TABLE \(table) (row bigint PRIMARY KEY)", within: .zero)
+        _ = try await writer.execute(table.createSQL, within: .zero)
         let writing = Task { await writer.run() }
         let result = await Result.of { () async throws(ControlError) in try await measure(writer, cluster) }
         writer.stop()
         await writing.value
         guard var report = try? result.get() else {
-            _ = try await writer.execute("DROP TABLE \(table)", within: .seconds(60))
+            _ = try await writer.execute(table.dropSQL, within: .seconds(60))
             return try result.get()
         }
-        let rows = try await writer.execute("SELECT row FROM \(table)", within: .seconds(60)).jsonRows
+        let rows = try await writer.execute(table.selectSQL, within: .seconds(60)).jsonRows
         let kept = Set(rows.compactMap { $0.first?.int })
         let all = writer.acknowledgedRows
         report.acknowledgedRows = all.count
         report.lostRows = all.count { !kept.contains($0.number) }
-        _ = try await writer.execute("DROP TABLE \(table)", within: .seconds(60))
+        _ = try await writer.execute(table.dropSQL, within: .seconds(60))
         return report
     }
 

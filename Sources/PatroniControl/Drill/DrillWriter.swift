@@ -20,11 +20,11 @@ final class DrillWriter: Sendable {
 
     private let state = Mutex(State())
     private let connectionString: String
-    private let table: String
+    private let table: DrillTable
     private let time: any TimeSource
 
     /// Creates a writer. The connection string must always resolve to the current primary.
-    init(_ connectionString: String, table: String, time: any TimeSource) {
+    init(_ connectionString: String, table: DrillTable, time: any TimeSource) {
         self.connectionString = connectionString
         self.table = table
         self.time = time
@@ -47,7 +47,7 @@ final class DrillWriter: Sendable {
                     }
                 connection = open
                 number += 1
-                _ = try await open.executeClientScript("INSERT INTO \(table) VALUES (\(number))")
+                _ = try await open.executeClientScript(table.insertSQL(number))
                 let row = AcknowledgedRow(number: number, acknowledgedAt: time.now)
                 state.withLock { $0.acknowledgedRows.append(row) }
                 await time.sleep(until: time.now + .milliseconds(10))

@@ -21,9 +21,8 @@ extension PostgresSettings {
         connection["dbname"] = database
         connection["application_name"] = purpose.rawValue
         connection["connect_timeout"] = "3"
-        var options = ["search_path=pg_catalog", "role=none"]
         // CHECKPOINT and advancing a slot run without a statement timeout (HA-403).
-        options.append(statementTimeout ? "statement_timeout=2000" : "statement_timeout=0")
+        var options = [statementTimeout ? "statement_timeout=2000" : "statement_timeout=0"]
         if purpose == .restAPI { options.append("pg_stat_statements.track=none") }
         connection["options"] = options.map { "-c \($0)" }.joined(separator: " ")
         return connection

@@ -69,8 +69,7 @@ struct CachePrewarmer: Sendable {
     private func login(_ connection: ConnectionString, to database: String) -> ConnectionString {
         var connection = connection
         connection["dbname"] = database
-        // The database's owner must not choose the operators of a superuser's session.
-        connection["options"] = "-c search_path=pg_catalog -c statement_timeout=0 -c lock_timeout=1s"
+        connection["options"] = "-c statement_timeout=0 -c lock_timeout=1s"
         return connection
     }
 

@@ -58,7 +58,6 @@ struct ClusterRoles: Sendable {
         var connection = ConnectionString(
             to: postgres.connectAddress, as: postgres.superuser, database: postgres.database)
         connection["application_name"] = "patroni rotate"
-        connection["options"] = "-c search_path=pg_catalog -c role=none"
         var failure = ""
         for candidate in passwords {
             connection["password"] = candidate["superuser"]

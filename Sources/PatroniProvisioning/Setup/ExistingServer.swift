@@ -106,7 +106,7 @@ struct LocalSQLRunner: Sendable {
     /// or read-only default.
     private static let sessionSetup = """
         SET default_transaction_isolation = 'read committed'; SET default_transaction_read_only = off;
-        SET statement_timeout = 0; SET lock_timeout = 0; SET ROLE NONE;
+        SET statement_timeout = 0; SET lock_timeout = 0; \(SessionParameters.securitySQL)
 
         """
 

@@ -9,8 +9,8 @@ import PatroniWAL
 /// Queries the catalogs of a server on the new timeline. The definitions there might have changed since the timelines
 /// diverged (the fork). The `xmin` of each catalog row shows whether the row was changed after the fork.
 struct CatalogQuery {
-    /// SQL that makes names schema-qualified and all text UTF-8.
-    static let sessionSetup = "SET search_path = pg_catalog; SET client_encoding = 'UTF8'; SET lc_monetary = 'C'"
+    /// SQL that makes all text UTF-8, and the format of `money` independent of the locale.
+    static let sessionSetup = "SET client_encoding = 'UTF8'; SET lc_monetary = 'C'"
 
     let connection: SQLConnection
     let deadline: Moment

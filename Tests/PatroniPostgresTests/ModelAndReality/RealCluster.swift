@@ -110,7 +110,9 @@ final class RealCluster: Sendable {
             return last
         }
         let task = Task {
-            guard let connection = try? await SQLConnection.open(member.superuser, by: soon()) else { return }
+            guard let connection = try? await SQLConnection.openAsApplication(member.superuser, by: soon()) else {
+                return
+            }
             if (try? await connection.execute("INSERT INTO commits VALUES (\(number))", by: soon(600))) != nil {
                 _ = self.acknowledged.withLock { $0.insert(number) }
             }
