@@ -7,14 +7,15 @@ import SystemPackage
 
 package enum FileCopy {
     /// Creates a file of the same size as `source` and copies its first `count` bytes. The rest of the file is a hole.
-    package static func createSparseCopy(at path: FilePath, of source: FilePath, copyingFirstBytes count: Int)
-        throws(FileError)
-    {
+    package static func createSparseCopy(
+        at path: FilePath, of source: FilePath, copyingFirstBytes count: Int, mode: UInt32 = 0o600
+    ) throws(FileError) {
         let input = try FileReading.openForReading(source)
         defer { close(input) }
         let output = open(path.string, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         guard output >= 0 else { throw FileError("create", path, .last) }
         defer { close(output) }
+        if mode != 0o600, fchmod(output, mode) != 0 { throw FileError("set permissions on", path, .last) }
         var info = stat()
         guard fstat(input, &info) == 0 else { throw FileError("stat", source, .last) }
         let size = Int(info.st_size)

@@ -50,9 +50,13 @@ extension Rewind {
                     .segmentFileName(on: owner?.timeline ?? newest, segmentSize: local.segmentSize)
                 guard !FileReading.exists(wal.appending(name)), let kept = local.fileName(of: segment) else { return }
                 let count = Int(fork.lsn.rawValue % local.segmentSize)
-                var bytes = try FileReading.readRange(of: wal.appending(kept), from: 0, count: count)
-                bytes += [UInt8](repeating: 0, count: Int(local.segmentSize) - bytes.count)
-                try AtomicFile.write(wal.appending(name), bytes, mode: GroupAccess.fileMode(in: wal))
+                // PostgreSQL removes a leftover file with this prefix.
+                let temporary = wal.appending("xlogtemp.patroni")
+                try DurableFile.remove(temporary)
+                try FileCopy.createSparseCopy(
+                    at: temporary, of: wal.appending(kept), copyingFirstBytes: count,
+                    mode: GroupAccess.fileMode(in: wal))
+                try DurableFile.move(temporary, to: wal.appending(name))
             }
         } catch { logger.error("could not exclude the diverged WAL from the recovery: \(error)") }
     }
