@@ -70,7 +70,7 @@ import Testing
             await #expect(throws: PartialRewindMarker.startFailure) { try await marker(of: old).allowStart() }
             await #expect(throws: PartialRewindMarker.startFailure) { try await interruptRewind(of: old) }
 
-            try AtomicFile.write(data.appending("backup_label"), "")
+            try AtomicFile.write(data.appending("backup_label"), "BACKUP METHOD: streamed\n")
             try await marker(of: old).allowStart()
         }
     }

@@ -92,11 +92,17 @@ struct Bootstrap: Sendable {
     ///   first start.
     @discardableResult
     func run(by deadline: Moment = .distantFuture) async throws(BootstrapError) -> Bool {
-        var isRecovered = false
-        switch plan.method {
-        case .initdb: try await runInitdb(by: deadline)
-        case .custom(let name): isRecovered = try await runCustom(name, by: deadline)
+        let data = server.files.dataDirectory
+        await offPool { () -> Void in try? CloneMarker.begin(data) }
+        let outcome = await Result.of { () async throws(BootstrapError) -> Bool in
+            guard case .custom(let name) = plan.method else {
+                try await runInitdb(by: deadline)
+                return false
+            }
+            return try await runCustom(name, by: deadline)
         }
+        await offPool { () -> Void in try? CloneMarker.remove(data) }
+        let isRecovered = try outcome.get()
         // The pg_hba.conf rules are added before the backup copies are saved, so that replicas get the same rules
         // (HA-049).
         let configuration = ServerConfiguration(server)
@@ -162,6 +168,7 @@ struct Bootstrap: Sendable {
             if leftover != nil || !plan.keepsExistingRecoverySettings && plan.recovery == nil {
                 try await configuration.removeSignalFiles()
             }
+            try await DataDirectorySync.run(for: server)
         } catch { throw .file(error) }
         return leftover != nil
     }

@@ -100,6 +100,7 @@ package enum DataDirectoryRemoval {
             try markForRemoval(path)
             // Without these files, the directory stays incomplete when a restore program deletes the mark.
             for name in ["postmaster.opts", "postmaster.pid"] { try DurableFile.remove(path.appending(name)) }
+            try DurableFile.syncDirectory(path)
         } catch { throw .file(error) }
     }
 

@@ -13,15 +13,16 @@ enum IncompleteDataDirectory {
     static func isAbandoned(_ data: FilePath) -> Bool { isIncomplete(at: data) && !isInUse(data) }
 
     /// Returns whether the data directory is partly cloned or partly removed. Unless a removal has begun, the directory
-    /// counts as complete if a server has ever started in it, or if it has a control file and no unfinished
-    /// pg_basebackup manifest.
+    /// counts as complete if a server has ever started in it, or if it has a control file, no unfinished
+    /// pg_basebackup manifest and no clone that a reboot has interrupted.
     private static func isIncomplete(at data: FilePath) -> Bool {
         func has(_ name: String) -> Bool { FileReading.exists(data.appending(name)) }
         let hasControl = has("global/pg_control")
         if !hasControl, has(removalMarker) { return true }
         // Every postmaster start writes `postmaster.opts`, and base backups never include it.
         if has("postmaster.opts") || has("postmaster.pid") { return false }
-        // pg_basebackup gives the manifest its final name only after all files are on disk.
+        if CloneMarker.isFromEarlierBoot(data) { return hasFiles(data) }
+        // pg_basebackup gives the manifest its final name only after it has written all files.
         if hasControl {
             return has("backup_manifest.tmp") && has("backup_label") || DeltaRestoreTarget.isUnfinished(data)
         }

@@ -29,13 +29,9 @@ extension ReplicaCreation {
             // Keep the directories that an earlier clone recorded in the marker file. A replica creation method with
             // `keep_data` resumes the earlier clone.
             let earlier = CloneMarker.read(data)?.directories ?? []
-            let record = CloneMarker(
-                directories: all.filter { !nonEmpty.contains($0) && !earlier.contains($0) } + earlier)
             do throws(FileError) {
-                // Create the parent directory, as pg_basebackup would. Skip this when running as root, because the
-                // PostgreSQL user would not own the directory.
-                if SystemInfo.userID != 0 { try FileTree.create(data.parent, mode: 0o755) }
-                try record.write(data)
+                try CloneMarker.begin(
+                    data, directories: all.filter { !nonEmpty.contains($0) && !earlier.contains($0) } + earlier)
             } catch {
                 logger.debug("could not write the marker file for the base backup in progress: \(error)")
             }

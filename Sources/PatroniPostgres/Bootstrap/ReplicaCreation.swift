@@ -104,6 +104,14 @@ package struct ReplicaCreation: Sendable {
                 if connection != nil, !methods.contains("basebackup") { methods.append("basebackup") }
             }
             guard let failure else {
+                if !flushesItsFiles(method) {
+                    do throws(FileError) { try await DataDirectorySync.run(for: server) } catch {
+                        // A cancelled flush is repeated before the start. A failed one might have lost data.
+                        if JobToken.current.isCancelled { throw .cancelled }
+                        try await removeDataDirectory()
+                        throw .file(error)
+                    }
+                }
                 logger.info("replica has been created using \(method)")
                 try await prepareNewDataDirectory()
                 return method
@@ -113,6 +121,15 @@ package struct ReplicaCreation: Sendable {
         throw .allMethodsFailed(failures)
     }
 
+    private func flushesItsFiles(_ method: String) -> Bool {
+        method == "basebackup" && !baseBackupOptions.contains { $0.name == "no-sync" }
+    }
+
+    private var baseBackupOptions: [CommandLineToolOption] {
+        server.settings.replicaMethodSections["basebackup"].flatMap(CommandLineToolOption.read) ?? []
+    }
+
+    /// The new files must be on disk.
     func prepareNewDataDirectory() async throws(ReplicaCreationError) {
         await removeCloneMarker()
         do throws(FileError) {
@@ -171,10 +188,10 @@ package struct ReplicaCreation: Sendable {
     }
 
     package func baseBackupArguments(_ connection: String) -> [String] {
-        let configured = server.settings.replicaMethodSections["basebackup"].flatMap(CommandLineToolOption.read) ?? []
+        let configured = baseBackupOptions
         let options = ToolOptions(configured, forbidden: ToolOptions.forbiddenForBaseBackup(version: server.version))
         for name in options.rejectedNames { logger.error("\(name) option for basebackup is not allowed") }
-        let source = "\(connection) \(ConnectionString.keepalives.text)"
+        let source = "\(connection) \(ConnectionString.copyTimeouts.text)"
         var arguments = ["--pgdata=\(server.files.dataDirectory)", "-X", "stream", "--dbname=\(source)"]
         for argument in options.arguments {
             if argument.hasPrefix("--compress"), !argument.hasPrefix("--compress=server") {

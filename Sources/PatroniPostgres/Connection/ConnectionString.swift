@@ -22,6 +22,14 @@ package struct ConnectionString: Sendable, Hashable, CustomStringConvertible, Ex
         "keepalives_idle": "30", "keepalives_interval": "10", "keepalives_count": "6",
     ]
 
+    /// The timeouts for a program that copies data from a server. The kernel sends no keepalives while a request is
+    /// unacknowledged, and would retransmit the request for about 15 min without `tcp_user_timeout`.
+    static var copyTimeouts: ConnectionString {
+        var timeouts = keepalives
+        timeouts["tcp_user_timeout"] = "90000"
+        return timeouts
+    }
+
     /// The order in which Patroni writes keywords. Other keywords follow in alphabetical order.
     private static let keywordOrder = [
         "dbname", "user", "passfile", "password", "host", "port", "sslmode", "sslcompression", "sslcert", "sslkey",

@@ -78,7 +78,7 @@ package struct DeltaRestoreTarget: Sendable {
                 _ = try directory.removeClusterFiles(ClusterOnDisk(data, version: majorVersion), others)
             }
             try FileTree.create(data.parent, mode: 0o755)
-            try CloneMarker(directories: destinations).write(data)
+            try CloneMarker.begin(data, directories: destinations)
             try FileTree.create(data)
         } catch { throw JobFailure(error.description) }
         do throws(RemovalError) { try DataDirectoryRemoval.invalidateBlocking(data) } catch {

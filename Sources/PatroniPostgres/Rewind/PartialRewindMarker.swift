@@ -1,18 +1,19 @@
-// Records that pg_rewind might have replaced only some files of the data directory.
+// Records that pg_rewind might have replaced only some files of the data directory, or might not have flushed them.
 
+import Glibc
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniPorts
 import SystemPackage
 
-/// A partly rewound directory mixes the files of two servers, but still has a valid control file, so PostgreSQL would
-/// start on it.
+/// A partly rewound directory mixes the files of two servers, but has a valid control file, so PostgreSQL would start on
+/// it. pg_rewind updates the control file before it flushes the other files, so that update does not end the marker.
+/// The marker is removed when the files are known to be on disk, or when the data has been replaced.
 ///
-/// The marker is a copy of that control file followed by the source's timeline, and applies only while the control file
-/// is unchanged. pg_rewind updates the control file last, so a completed rewind, a new base backup and a restore all
-/// invalidate the marker. The exception is PostgreSQL 13, whose pg_rewind first copies the source's control file like any
-/// other file.
+/// The marker has two parts. The *record* is a copy of the original control file, followed by the source's timeline. The
+/// *pipe* is a named pipe in the data directory, which is the only kind of file there that pg_rewind does not delete.
+/// Its name contains the source's timeline and the boot ID.
 struct PartialRewindMarker: Sendable {
     static let startFailure = JobFailure(
         """
@@ -22,16 +23,38 @@ struct PartialRewindMarker: Sendable {
     static let changedSourceFailure = JobFailure(
         "cannot complete an interrupted rewind, because the source is on a different timeline now")
 
+    enum State: Sendable, Hashable {
+        /// There is no marker, or the data has been replaced.
+        case absent
+        /// pg_rewind has not reached the control file. Another run from the same timeline can complete the rewind.
+        case interrupted(sourceTimeline: String)
+        /// pg_rewind has written all files since the last boot, so flushing them completes the rewind.
+        case unsynced
+        /// pg_rewind has changed the control file, so it cannot run again, but other changes might be missing.
+        case unusable
+    }
+
     let dataDirectory: FilePath
 
     /// pg_rewind deletes the first file before it has finished, and the directory of the second might be read-only.
-    private var paths: [FilePath] {
+    private var recordPaths: [FilePath] {
         [dataDirectory.appending("patroni.rewinding"), dataDirectory.appendingSuffix(".rewinding")]
     }
+    private static let pipePrefix = "patroni.rewinding_"
+
+    func state() async throws(JobFailure) -> State { try await perform { () throws(FileError) in try readState() } }
 
     /// Throws if the directory might be partly rewound.
     func requireCompleteData() async throws(JobFailure) {
-        if try await perform({ () throws(FileError) in try applicableContents() }) != nil { throw Self.startFailure }
+        switch try await state() {
+        case .absent: return
+        case .unsynced:
+            do throws(FileError) { try await DataDirectorySync.run(in: dataDirectory) } catch {
+                throw JobFailure("could not flush the rewound data directory: \(error)")
+            }
+            await offPool { remove() }
+        case .interrupted, .unusable: throw Self.startFailure
+        }
     }
 
     /// Throws if the directory might be partly rewound. Otherwise removes an obsolete marker.
@@ -50,7 +73,8 @@ struct PartialRewindMarker: Sendable {
         return result
     }
 
-    /// Sets the marker while `rewind` runs, and keeps it if pg_rewind has stopped after it could have changed a file.
+    /// Sets the marker while `rewind` runs, and keeps it if pg_rewind could have changed a file. After a successful run,
+    /// call ``removeAfterSuccess()``.
     ///
     /// Only the same source timeline can complete a partial rewind. pg_rewind copies the blocks that the two WALs
     /// mention, so it would not replace blocks that an earlier run took from another history.
@@ -59,17 +83,30 @@ struct PartialRewindMarker: Sendable {
     func protect(from source: Timeline, _ rewind: () async throws(ProgramError) -> ProgramResult)
         async throws(JobFailure) -> Result<ProgramResult, ProgramError>
     {
-        let previous = try await perform { () throws(FileError) in try applicableContents() }
-        let control = try await perform { () throws(FileError) in try readControlFile() }
-        let contents = control + Array("\(source)".utf8)
-        if let previous, previous != contents {
-            throw !control.isEmpty && previous.starts(with: control) ? Self.changedSourceFailure : Self.startFailure
+        let previous = try await state()
+        if case .interrupted(let timeline) = previous {
+            guard timeline == "\(source)" else { throw Self.changedSourceFailure }
+        } else {
+            try await requireCompleteData()
         }
-        try await perform { () throws(FileError) in try write(contents) }
+        let control = try await perform { () throws(FileError) in try readControlFile() }
+        try await perform { () throws(FileError) in try write(control, source, bootID: BootID.current) }
         let result = await Result.of { () async throws(ProgramError) -> ProgramResult in try await rewind() }
-        let isPartial = previous != nil || Self.mightHaveStoppedMidway(result)
-        await offPool { if isPartial { try? write(contents) } else { remove() } }
+        let isPartial = previous == .interrupted(sourceTimeline: "\(source)") || Self.mightHaveStoppedMidway(result)
+        await offPool {
+            let isControlFileChanged = (try? readControlFile()) != control
+            guard isPartial || isControlFileChanged else { return remove() }
+            // After a failed fsync, the kernel can discard the data and report success for the next fsync.
+            let hasFlushFailed = isControlFileChanged && Self.hasExitedWithError(result)
+            try? write(control, source, bootID: hasFlushFailed ? nil : BootID.current)
+        }
         return result
+    }
+
+    /// Call this method when pg_rewind has succeeded and its files are on disk. The marker of an earlier run remains if
+    /// this run has found nothing to do.
+    func removeAfterSuccess() async {
+        await offPool { if let state = try? readState(), state == .unsynced || state == .unusable { remove() } }
     }
 
     private static func mightHaveStoppedMidway(_ result: Result<ProgramResult, ProgramError>) -> Bool {
@@ -83,6 +120,10 @@ struct PartialRewindMarker: Sendable {
         }
     }
 
+    private static func hasExitedWithError(_ result: Result<ProgramResult, ProgramError>) -> Bool {
+        if case .success(let run) = result, case .exited(let code) = run.termination { code != 0 } else { false }
+    }
+
     private func perform<Value: Sendable>(_ body: @escaping @Sendable () throws(FileError) -> Value)
         async throws(JobFailure) -> Value
     {
@@ -91,37 +132,72 @@ struct PartialRewindMarker: Sendable {
         }
     }
 
-    private func applicableContents() throws(FileError) -> [UInt8]? {
-        for path in paths where FileReading.exists(path) {
-            let (contents, control) = (try FileReading.bytes(path), try readControlFile())
-            if contents.starts(with: control) || mightBeCopyFromSource(control) { return contents }
-        }
-        return nil
+    // MARK: Blocking file access
+
+    /// The offset and some values of the cluster state in the control file.
+    private enum ControlState {
+        static let offset = 16
+        static let startingUp: UInt8 = 0
+        static let inArchiveRecovery: UInt8 = 5
+        static let inProduction: UInt8 = 6
     }
 
-    /// The source of a rewind is a running primary. A base backup has such a control file too, but also a
-    /// `backup_label`. pg_rewind can have truncated `PG_VERSION`.
-    private func mightBeCopyFromSource(_ control: [UInt8]) -> Bool {
-        let (stateOffset, inProduction) = (16, UInt8(6))
-        return (DataDirectoryVersion.read(dataDirectory) ?? 13) < 14
-            && control.dropFirst(stateOffset).first == inProduction
-            && !UnconfirmedCloneMarker.hasBackupLabel(in: dataDirectory)
+    private func readState() throws(FileError) -> State {
+        var records: [[UInt8]] = []
+        for path in recordPaths where FileReading.exists(path) { records.append(try FileReading.bytes(path)) }
+        let pipe = pipeNames.first?.dropFirst(Self.pipePrefix.count).split(separator: "_").map(String.init)
+        if records.isEmpty, pipe == nil { return .absent }
+        let control = try readControlFile()
+        if !control.isEmpty, let record = records.first(where: { $0.starts(with: control) }) {
+            return .interrupted(sourceTimeline: String(decoding: record.dropFirst(control.count), as: UTF8.self))
+        }
+        if hasLabelOfBaseBackup { return .absent }
+        switch control.dropFirst(ControlState.offset).first ?? ControlState.startingUp {
+        case ControlState.inArchiveRecovery:
+            guard let bootID = pipe?.dropFirst().first, bootID == BootID.current else { return .unusable }
+            return .unsynced
+        // On PostgreSQL 13, pg_rewind first truncates the control file and copies the source's, like any other file.
+        // It can have truncated `PG_VERSION` too.
+        case ControlState.startingUp: return .unusable
+        case ControlState.inProduction where (DataDirectoryVersion.read(dataDirectory) ?? 13) < 14: return .unusable
+        // pg_rewind writes no other state, so the control file is the original one, or belongs to other data.
+        default: return records.isEmpty ? .interrupted(sourceTimeline: pipe?.first ?? "") : .absent
+        }
+    }
+
+    /// A power failure can leave pg_rewind's own `backup_label` empty.
+    private var hasLabelOfBaseBackup: Bool {
+        let label = (try? FileReading.text(dataDirectory.appending("backup_label"))) ?? ""
+        return label.contains("BACKUP METHOD:") && !label.contains("BACKUP METHOD: pg_rewind")
+    }
+
+    private var pipeNames: [String] {
+        ((try? FileReading.entryNames(in: dataDirectory)) ?? []).filter { $0.hasPrefix(Self.pipePrefix) }
     }
 
     private func readControlFile() throws(FileError) -> [UInt8] {
         try FileReading.bytes(dataDirectory.appending("global/pg_control"))
     }
 
-    /// Throws only if no copy of the marker could be written.
-    private func write(_ contents: [UInt8]) throws(FileError) {
+    /// Throws only if no copy of the record could be written. Some file systems do not support named pipes.
+    private func write(_ control: [UInt8], _ source: Timeline, bootID: String?) throws(FileError) {
         var errors: [FileError] = []
-        for path in paths {
-            do throws(FileError) { try AtomicFile.write(path, contents) } catch { errors.append(error) }
+        for path in recordPaths {
+            do throws(FileError) { try AtomicFile.write(path, control + "\(source)".utf8) } catch {
+                errors.append(error)
+            }
         }
-        if errors.count == paths.count, let first = errors.first { throw first }
+        let pipe = dataDirectory.appending("\(Self.pipePrefix)\(source)_\(bootID ?? "")")
+        if let existing = pipeNames.first { try? DurableFile.move(dataDirectory.appending(existing), to: pipe) }
+        if errors.count == recordPaths.count, let first = errors.first { throw first }
+        if mkfifo(pipe.string, 0o600) == 0 { try? DurableFile.syncDirectory(dataDirectory) }
     }
 
+    /// The removal is flushed, because a marker that reappears after a power failure would prevent the start.
     private func remove() {
-        for path in paths { try? FileTree.remove(path) }
+        for path in recordPaths + pipeNames.map({ dataDirectory.appending($0) }) where FileReading.exists(path) {
+            try? FileTree.remove(path)
+            try? DurableFile.syncDirectory(path.parent)
+        }
     }
 }

@@ -54,8 +54,7 @@ extension Rewind {
         // pg_rewind might fail permanently.
         let restore = await prepareRestoreCommand(by: time.now + .seconds(60))
         let arguments = pgRewindArguments(
-            source: "\(text) \(ConnectionString.keepalives.text)", restoreCommand: restore)
-        let marker = PartialRewindMarker(dataDirectory: server.files.dataDirectory)
+            source: "\(text) \(ConnectionString.copyTimeouts.text)", restoreCommand: restore)
         var fetched: Set<String> = []
         while true {
             let run = try await marker.protect(from: timeline) { () async throws(ProgramError) -> ProgramResult in

@@ -32,6 +32,8 @@ package struct Rewind: Sendable {
         ControlDataReader(dataDirectory: server.files.dataDirectory, binaries: binaries)
     }
 
+    var marker: PartialRewindMarker { PartialRewindMarker(dataDirectory: server.files.dataDirectory) }
+
     /// Archives pending WAL first, because a rewind or crash recovery can destroy it.
     private func archivePendingWAL(by deadline: Moment) async {
         await offlineArchiver.archivePending(
@@ -79,6 +81,10 @@ package struct Rewind: Sendable {
             }
             await connection.close()
         } catch { return .unknown("Exception when working with primary via replication connection: \(error)") }
+        // The control file of an incomplete rewind describes the leader's history, but the data does not match it.
+        if isStopped, (try? await marker.state()) == .unusable {
+            return .diverged(because: "the last rewind did not complete")
+        }
         let own = local.timeline
         let ownHistory = await offPool { [wal = server.files.walDirectory] in HistoryFile.read(own, in: wal)?.history }
         let isRewound = await isFreshlyRewound()
@@ -158,11 +164,9 @@ package struct Rewind: Sendable {
     /// (HA-077). The server must be stopped. Returns an error message, or nil on success.
     func recoverInSingleUserMode(by deadline: Moment = .distantFuture) async -> String? {
         let data = server.files.dataDirectory
+        do { try await marker.requireCompleteData() } catch { return error.explanation }
         if server.version >= 150_000, await offPool({ FileReading.exists(data.appending("backup_label")) }) {
             return "cannot run crash recovery in single-user mode: the data directory contains a backup_label file"
-        }
-        do { try await PartialRewindMarker(dataDirectory: data).requireCompleteData() } catch {
-            return error.explanation
         }
         await archivePendingWAL(by: deadline)
         await offlineArchiver.clearArchiveStatus()
@@ -240,7 +244,8 @@ package struct Rewind: Sendable {
     func run(
         from leader: ServerAddress, by deadline: Moment = .distantFuture, keep: () async -> Void = {}
     ) async -> RewindOutcome {
-        await archivePendingWAL(by: deadline)
+        // An earlier run can have left incomplete copies of the source's segments, which must not be archived.
+        if (try? await marker.state()) == .absent { await archivePendingWAL(by: deadline) }
         if let problem = await rewindSourceProblem(with: leader, by: queryDeadline) { return .postponed(problem) }
         // Run crash recovery first if the server was not shut down cleanly. pg_rewind would do that itself, but it
         // fails on a crashed replica, because single-user mode does not support standby mode (HA-243).
@@ -272,7 +277,7 @@ package struct Rewind: Sendable {
                 }
                 if case .diverged(let fork) = divergence { await hideDivergedWAL(after: fork) }
                 await writeWALRecordOnSource(connection)
-                return .rewound
+                return await completeRewind()
             }
             failure = "pg_rewind: \(result.errorSummary)"
             // An invalid option must not be mistaken for damaged data, which could be discarded.
@@ -295,6 +300,17 @@ package struct Rewind: Sendable {
         // The failed attempt might have damaged the control file (HA-401).
         let canTryAgain = (try? await controlDataReader.read(by: queryDeadline))?.allowsRewind == true
         return .failed(failure, isFinal: !canTryAgain)
+    }
+
+    private func completeRewind() async -> RewindOutcome {
+        if server.settings.rewindOptions.contains(where: { $0.name == "no-sync" }) {
+            do throws(FileError) { try await DataDirectorySync.run(for: server) } catch {
+                if JobToken.current.isCancelled { return .cancelled }
+                return .failed("could not flush the rewound data directory: \(error)", isFinal: true)
+            }
+        }
+        await marker.removeAfterSuccess()
+        return .rewound
     }
 
     private func currentTimeline(of source: ServerAddress) async throws(SQLError) -> Timeline {

@@ -47,6 +47,7 @@ struct ServerLauncher {
     func start(as role: StartupRole, timeout: Duration) async throws(JobFailure) {
         await waitForOperatorPgCtlStopToReturn()
         try await PartialRewindMarker(dataDirectory: instance.settings.dataDirectory).allowStart()
+        try await CloneMarker.completeOrphanedClone(in: instance.settings.dataDirectory)
         guard await tracker.terminateOrphans() else {
             throw JobFailure("could not terminate the processes left over from the previous postmaster")
         }
