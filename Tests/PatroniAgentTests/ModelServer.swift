@@ -298,6 +298,7 @@ actor ModelServer: AllServerCapabilities {
     }
     func divergence(from remote: StandbyClusterSource) async -> Divergence { .none }
     func isArchiving(by deadline: Moment) async -> Bool { troubles.archives }
+    func canArchiveSkippedTimelines(by deadline: Moment) async -> Bool { troubles.archives }
     func archiveShutdownSegment(by deadline: Moment) async throws(JobFailure) { did.append("archive") }
     func shutdownCheckpoint(by deadline: Moment) async -> ShutdownCheckpoint? {
         control == .shutDown ? checkpoint : nil

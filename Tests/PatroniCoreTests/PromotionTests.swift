@@ -143,6 +143,20 @@ import Testing
             "from elsewhere")
     }
 
+    @Test func `a reservation that was never used is repeated, unless another promotion has taken place`() {
+        let unused = TimelineIDReservation(currentTimeline: Timeline(1), in: nil)
+        func retry(reserved: UInt32, own: UInt32 = 1, history: TimelineHistory? = nil) -> Timeline {
+            var cluster = Cluster()
+            (cluster.newestReservedTimeline, cluster.history) = (Timeline(reserved), history)
+            return TimelineIDReservation(currentTimeline: Timeline(own), in: cluster, unused: unused).newTimeline
+        }
+        #expect(retry(reserved: 2) == Timeline(2))
+        #expect(retry(reserved: 3) == Timeline(4))
+        #expect(retry(reserved: 2, own: 2) == Timeline(3))
+        let row = TimelineHistory.Row(timeline: Timeline(1), switchpoint: LSN(9), reason: "")
+        #expect(retry(reserved: 2, history: TimelineHistory(rows: [row])) == Timeline(3))
+    }
+
     @Test func `a history whose last numbers were left out says which timeline is the current one`() {
         var history = TimelineHistory(historyFile: "1\t0/3000000\tno recovery target specified")
         history.addPlaceholderForSkippedTimelines(before: Timeline(2))

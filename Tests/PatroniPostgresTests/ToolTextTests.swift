@@ -36,7 +36,8 @@ import Testing
             ReplicaCreation(server, PostgresBinaries(binDirectory: ""), logger: Logger(label: "test"))
                 .baseBackupArguments("host=h")
         }
-        let source = "--dbname=host=h keepalives_count=6 keepalives_idle=30 keepalives_interval=10 tcp_user_timeout=90000"
+        let source =
+            "--dbname=host=h keepalives_count=6 keepalives_idle=30 keepalives_interval=10 tcp_user_timeout=90000"
         #expect(arguments() == ["--pgdata=/data/postgresql0", "-X", "stream", source, "--checkpoint=fast"])
         server.settings.replicaMethodSections["basebackup"] = [
             ["checkpoint": "spread"], "verbose", ["max-rate": "'100M'"], ["host": "elsewhere"], ["compress": "gzip"],

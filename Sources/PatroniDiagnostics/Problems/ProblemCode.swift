@@ -42,6 +42,7 @@ package enum ProblemCode: String, Sendable, CaseIterable {
     case diskFilling = "disk-filling"
     case directoryNotWritable = "directory-not-writable"
     case archivingFails = "archiving-fails"
+    case timelineGap = "timeline-gap"
     case backup
     case slotUnusable = "slot-unusable"
     case invalidConfigurationFile = "invalid-configuration-file"
@@ -128,6 +129,7 @@ extension ProblemCode {
         case .diskFilling: Entry(.warning, "A volume is running out of space.", "problems.md#disk-space")
         case .directoryNotWritable: Entry(.warning, "PostgreSQL cannot write to a directory.", Self.startup)
         case .archivingFails: Entry(.warning, "WAL archiving fails or hangs.", "runbooks/full-disk.md")
+        case .timelineGap: Entry(.warning, "A streamed WAL archive lacks history files.", "split-brain.md#timelines")
         case .backup: Entry(.warning, "The built-in backups report a problem.", "backups.md")
         case .slotUnusable: Entry(.warning, "A slot is missing or unusable.", "operations.md#replication-slots")
         case .invalidParameter: Entry(.warning, "A configured value is ignored or adjusted.", "changing-settings.md")

@@ -16,15 +16,27 @@ package struct TimelineIDReservation: Sendable, Hashable, Codable {
     private enum CodingKeys: String, CodingKey { case currentTimeline = "own", newTimeline = "new" }
 
     /// Chooses the ID of the new timeline. `cluster` must be the most recent DCS read. The timelines in the member keys
-    /// are also considered, because members that run Patroni do not reserve IDs. If `wasStandbyCluster` is true, some
-    /// IDs are skipped for use by the former primary site, which has its own DCS and might keep running.
-    package init(currentTimeline: Timeline, in cluster: Cluster?, wasStandbyCluster: Bool = false) {
+    /// are also considered, because members that run Patroni do not reserve IDs.
+    ///
+    /// - Parameters:
+    ///   - wasStandbyCluster: Whether to skip some IDs for use by the former primary site, which has its own DCS and
+    ///     might keep running. That is only a precaution, so it requires a WAL archive that can follow the gap.
+    ///   - unused: This member's previous reservation, if PostgreSQL has not received the request to promote. It is
+    ///     repeated unless another promotion has taken place.
+    package init(
+        currentTimeline: Timeline, in cluster: Cluster?, wasStandbyCluster: Bool = false,
+        unused: TimelineIDReservation? = nil
+    ) {
+        let used = ((cluster?.members ?? []).map(\.timeline) + [cluster?.timeline]).compactMap { $0 }
+            .reduce(currentTimeline, max)
+        if let unused, unused.currentTimeline == currentTimeline, used < unused.newTimeline,
+            cluster?.newestReservedTimeline == unused.newTimeline
+        {
+            self = unused
+            return
+        }
         self.currentTimeline = currentTimeline
-        let others =
-            (cluster?.members ?? []).compactMap(\.timeline)
-            + [cluster?.newestReservedTimeline, cluster?.timeline]
-            .compactMap { $0 }
-        let newest = max(currentTimeline, others.max() ?? currentTimeline)
+        let newest = max(used, cluster?.newestReservedTimeline ?? used)
         // Ignore a timeline ID that is more than 1000 ahead of the current one. Real promotions do not produce such a
         // gap, and each skipped ID would need a history file.
         let next =

@@ -36,7 +36,8 @@ struct OperationLayer {
             upgradePlan: services.upgradePlan, restorePlan: services.restorePlan, citusWorker: status.citusWorker,
             flightRecord: state.flightRecord,
             dcs: ports.dcs, postmaster: ports.server.postmaster, replication: ports.server.replication,
-            leaseGuard: ports.leaseGuard, callbacks: ports.callbacks, time: ports.time, log: ports.logger)
+            archiver: ports.server.archiver, leaseGuard: ports.leaseGuard, callbacks: ports.callbacks,
+            time: ports.time, log: ports.logger)
         switchover = SwitchoverCoordinator(
             config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
             jobs: state.jobs, lease: state.lease,

@@ -32,10 +32,14 @@ final class Promoter {
     private let dcs: any DCSClient
     private let postmaster: any PostmasterControl
     private let replication: any ReplicationControl
+    private let archiver: any WALArchiving
     private let leaseGuard: any LeaseGuard
     private let callbacks: any RoleCallbacks
     private let time: any TimeSource
     private let log: Logger
+
+    /// The last reservation, until PostgreSQL has been signalled. A retry repeats it, so that no ID is skipped.
+    private var unusedReservation: TimelineIDReservation?
 
     init(
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
@@ -45,7 +49,8 @@ final class Promoter {
         citusWorker: CitusWorker,
         flightRecord: FlightRecordKeeper,
         dcs: any DCSClient, postmaster: any PostmasterControl, replication: any ReplicationControl,
-        leaseGuard: any LeaseGuard, callbacks: any RoleCallbacks, time: any TimeSource, log: Logger
+        archiver: any WALArchiving, leaseGuard: any LeaseGuard, callbacks: any RoleCallbacks, time: any TimeSource,
+        log: Logger
     ) {
         self.config = config
         self.cluster = cluster
@@ -65,6 +70,7 @@ final class Promoter {
         self.dcs = dcs
         self.postmaster = postmaster
         self.replication = replication
+        self.archiver = archiver
         self.leaseGuard = leaseGuard
         self.callbacks = callbacks
         self.time = time
@@ -220,11 +226,15 @@ final class Promoter {
     /// Reserves the next timeline ID in the DCS. If the DCS rejects the reservation because it is based on a stale
     /// read, the method reads the DCS again and retries.
     private func reserveNextTimelineID() async -> Promotion.Event {
+        var skipsForOtherSite = false
+        if ruleState.role == .standbyLeader {
+            skipsForOtherSite = await archiver.canArchiveSkippedTimelines(by: now + .seconds(2))
+        }
         var state = cluster.current
         for _ in 0..<3 {
             let claim = TimelineIDReservation(
                 currentTimeline: postgres.status.running?.timeline ?? Timeline(1), in: state,
-                wasStandbyCluster: ruleState.role == .standbyLeader)
+                wasStandbyCluster: skipsForOtherSite, unused: unusedReservation)
             // A plan reserves its timeline before it commits. If `state` does not show the plan, the reservation below
             // therefore conflicts.
             if let obstacle = await upgradePlan.promotionObstacle(for: postgres.latest.directory, in: state) {
@@ -238,6 +248,7 @@ final class Promoter {
             {
             case .written:
                 cluster.recordReservedTimeline(claim.newTimeline)
+                unusedReservation = claim
                 return .timelineIDReserved(claim)
             case .unknown(let failure): return .timelineIDNotReserved("\(failure)")
             case .conflict:
@@ -268,6 +279,7 @@ final class Promoter {
     }
 
     private func promotionWasSignalled(isolation: isolated any Actor = #isolation) async {
+        unusedReservation = nil
         if !JobToken.current.isCancelled { leaseKeeper.record(.promotionSignalled) }
         await callbacks.didChangeRole(to: .promoted)
     }

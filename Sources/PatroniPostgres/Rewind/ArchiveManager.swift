@@ -61,6 +61,19 @@ final class ArchiveManager {
         return await values.archiveCommand(by: deadline) != nil
     }
 
+    func canArchiveSkippedTimelines(by deadline: Moment) async -> Bool {
+        let sql = """
+            SELECT pg_catalog.current_setting('archive_command')
+            WHERE pg_catalog.current_setting('archive_mode') <> 'off' AND NOT EXISTS (\(StreamedArchive.clientsQuery))
+            """
+        let login = connections.settings.localConnection(.patroni)
+        guard let command = try? await SQLConnection.queryOnce(login, sql, by: deadline, time: time).first?[0] else {
+            return false
+        }
+        // A command that uses neither the path nor the name of the file, such as `/bin/true`, cannot store it.
+        return command.contains("%p") || command.contains("%f")
+    }
+
     func archiveShutdownSegment(by deadline: Moment) async throws(JobFailure) {
         let server = try await instance.server()
         guard let report = try? await instance.controlDataReader.pgControldataOutput(by: time.now + .seconds(5)),

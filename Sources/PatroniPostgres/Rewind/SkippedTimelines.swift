@@ -10,9 +10,9 @@ import SystemPackage
 ///
 /// A placeholder is kept after the promotion, because replicas on older timelines request every history file up to the
 /// primary's timeline, and a restore fetches the files in order. ``TimelineHistoryArchiver`` archives the placeholder
-/// after the history file of the new timeline.
+/// after the history file of the new timeline. A ``StreamedArchive`` never receives it.
 package enum SkippedTimelines {
-    private static let placeholderReason = "given to another promotion"
+    static let placeholderReason = "given to another promotion"
 
     package static func isPlaceholder(_ history: TimelineHistory) -> Bool {
         history.rows.last?.reason == placeholderReason
