@@ -54,8 +54,8 @@ final class SimulatedAgentProcess {
     var clusterSettings = ClusterSettings()
     /// Whether this agent started PostgreSQL, as opposed to finding it running.
     var hasStartedServer = false
-    /// When the agent first saw a WAL receiver in a run of a replica that is waiting for a snapshot.
-    var firstWALReceiver: (startCount: Int, seenAt: Moment)?
+    /// When the agent first saw that this run of PostgreSQL had replayed its local WAL without finding a snapshot.
+    var firstSnapshotWait: (startCount: Int, seenAt: Moment)?
     /// The number of operator requests that this agent is executing.
     var operatorJobCount = 0
 

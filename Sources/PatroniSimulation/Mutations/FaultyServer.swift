@@ -50,9 +50,7 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
         try await inner.stop(mode, by: deadline)
     }
 
-    func stopKeepingWALSenders(of members: [MemberName]) async throws(JobFailure) { try await stopKeepingWALSenders() }
-
-    func stopKeepingWALSenders() async throws(JobFailure) {
+    func stopKeepingWALSenders(of members: [MemberName]) async throws(JobFailure) {
         let (world, id) = (inner.world, inner.id)
         if bug == .handsOverWithoutCheckpoint {
             world.schedule(after: StopSupervision.stallTimeout) {
@@ -128,6 +126,9 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
             try? await inner.write(names: nil)
         }
         if bug == .missesRunningServer, !inner.agentProcess.hasStartedServer { observation.status = .stopped }
+        if bug == .trustsRebuiltLeader, inner.world.dcs.cluster.sync.standbys.isEmpty {
+            observation.isUnconfirmedClone = false
+        }
         return observation
     }
 

@@ -143,13 +143,17 @@ enum InjectedBug: Sendable, Equatable {
     case ignoresPlansOfOtherMembers
     /// The key versions of the plans are not compared with those that a member has seen before.
     case ignoresPlanVersions
+    /// A replica that is waiting for a snapshot is reported as starting until it has streamed.
+    case reportsSnapshotWaitOnlyIfStreaming
+    /// A new clone is not reported as such if `/sync` lists no standby.
+    case trustsRebuiltLeader
 }
 
 extension Mutation {
     package static let all: [Mutation] =
         leaderRaceMutations + leadershipMutations + synchronousReplicationMutations + sealedFailoverMutations
         + asyncSealedFailoverMutations + maintenanceModeMutations + rejoinMutations + dcsServerMutations
-        + incidentMutations + commitMutations + operationMutations
+        + incidentMutations + commitMutations + operationMutations + outageMutations
 
     /// The names of the mutations that the simulator does not detect. Either another safeguard masks the bug, or no
     /// known run has the required timing. They do not count towards the simulator's coverage.

@@ -194,8 +194,8 @@ extension SimulationWorld {
             return
         }
         let page = JSON.object(StatusPage.json(snapshot, now: members[to].clock.localTime(atGlobal: now)))
-        // A member that reports no LSN is treated as unreachable, as in MemberClient.
-        let response = page["xlog"]?.object == nil ? nil : PeerResponse(statusPage: page)
+        // An unusable response counts as no response, as in MemberClient.
+        let response = PeerResponse(statusPage: page).flatMap { $0.isUsableInElection ? $0 : nil }
         send(from: to, to: from) { reply(response) }
     }
 

@@ -109,8 +109,7 @@ extension SimulatedServer {
     }
 
     /// The model's regular shutdown terminates no WAL sender either.
-    func stopKeepingWALSenders() async throws(JobFailure) { try await stop(.fast, by: nil) }
-    func stopKeepingWALSenders(of members: [MemberName]) async throws(JobFailure) { try await stopKeepingWALSenders() }
+    func stopKeepingWALSenders(of members: [MemberName]) async throws(JobFailure) { try await stop(.fast, by: nil) }
 
     func terminateWALSenders(of members: [MemberName]) async {
         if agentProcess.isDead { return }

@@ -11,10 +11,12 @@ extension SimulatedServer {
         let server = world.postgresServers[id]
         guard server.isAwaitingSnapshot, server.phase.acceptsConnections, let files = server.files else { return nil }
         let isStreaming = server.receiver.connectionNumber != nil
-        if isStreaming, agentProcess.firstWALReceiver?.startCount != server.startCount {
-            agentProcess.firstWALReceiver = (server.startCount, time.now)
+        if agentProcess.firstSnapshotWait?.startCount != server.startCount,
+            isStreaming || world.plan.injectedBug != .reportsSnapshotWaitOnlyIfStreaming
+        {
+            agentProcess.firstSnapshotWait = (server.startCount, time.now)
         }
-        guard let first = agentProcess.firstWALReceiver, first.startCount == server.startCount,
+        guard let first = agentProcess.firstSnapshotWait, first.startCount == server.startCount,
             time.now - first.seenAt >= Self.minimumSnapshotWait
         else { return nil }
         let progress = StandbyProgress(

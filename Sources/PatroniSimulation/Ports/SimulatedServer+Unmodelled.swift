@@ -9,6 +9,7 @@ extension SimulatedServer {
     func checkHealth(members: [MemberName]) async -> MemberHealth { MemberHealth() }
     func probeWrite(_ kind: WriteProbeKind, by deadline: Moment) async -> WriteReport? { nil }
     func isArchiving(by deadline: Moment) async -> Bool { false }
+    func canArchiveSkippedTimelines(by deadline: Moment) async -> Bool { true }
     func archiveShutdownSegment(by deadline: Moment) async throws(JobFailure) {}
     func checkLiveness(by deadline: Moment) async -> PrimaryLiveness { .noSignOfLife }
     func parameter(_ name: String, by deadline: Moment) async -> ParameterReading? { nil }

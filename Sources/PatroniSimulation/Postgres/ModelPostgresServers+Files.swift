@@ -154,7 +154,6 @@ extension ModelPostgresServers {
     private mutating func localPosition(_ index: Int) -> LocalWALEnd? {
         guard let files = servers[index].files else { return nil }
         if case .standby = servers[index].phase {
-            if servers[index].isAwaitingSnapshot { return LocalWALEnd(controlData(of: files)) }
             return servers[index].isFrozen ? nil : .standby(files.wal.timeline, replayed: files.replayed)
         }
         guard servers[index].phase == .stopped else { return nil }

@@ -1,0 +1,18 @@
+// Deliberate bugs (mutations) that prolong an outage, or let worse data win the election after it.
+
+extension Mutation {
+    static let outageMutations: [Mutation] = [
+        Mutation(
+            "waits-for-snapshot", "A replica without a snapshot and without an upstream takes no part in the election.",
+            .outages, [.primaryReturns, .clusterRecovers], within: 200,
+            .injectedBug(.reportsSnapshotWaitOnlyIfStreaming)),
+        Mutation(
+            "ignores-recovering-leader", "A replica is promoted while the rebooted leader is in crash recovery.",
+            .outages,
+            [.rebootLosesNoCommit], within: 200, .withoutRules(["leader-race/former-leader-is-recovering"])),
+        Mutation(
+            "trusts-rebuilt-leader",
+            "A leader that was rebuilt from an old backup still counts as the leader in /sync.",
+            .outages, [.backupNeverReplacesNewerCopy], within: 200, .injectedBug(.trustsRebuiltLeader)),
+    ]
+}
