@@ -7,11 +7,7 @@ extension SynchronousReplication {
     /// ``QuorumState`` determines the safe order of the changes.
     mutating func nextStepInQuorumMode(_ input: StepInput, _ goal: QuorumGoal) -> Step {
         let inForce = updateConfirmedVoters(input)
-        guard input.sync.leader?.matches(input.me) == true else {
-            return stepToWriteSyncKey(
-                standbys: [], input,
-                because: input.sync.leader.map(SyncWriteReason.syncKeyNamesOtherLeader) ?? .synchronousModeEnabled)
-        }
+        if let claim = stepToClaimSyncKey(input) { return claim }
         let names = memberNamesByNormalizedName(input, inEffect: inForce)
         let state = QuorumState(
             voters: Set(input.sync.standbys.map(\.lowercasedApplicationName)), quorum: input.sync.quorum,

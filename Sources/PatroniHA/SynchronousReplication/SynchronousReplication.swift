@@ -105,6 +105,7 @@ package struct SynchronousReplication: Sendable, Hashable {
     package private(set) var replacedStandbys: Set<String> = []
     /// Whether no eligible standby has been streaming since this member became the leader.
     private var isAwaitingFirstStandby = true
+    private var streamingMembers = StreamingMembers()
     /// Whether commits block because strict mode is on and no eligible standby is streaming.
     package private(set) var lacksRequiredStandby = false
     /// The key version from this agent's last write to `/sync`. DCS reads with an older version are ignored. A DCS
@@ -152,6 +153,7 @@ package struct SynchronousReplication: Sendable, Hashable {
             return .waitForStandbys
         }
         stallDetector.update(input)
+        streamingMembers.update(input)
         let countsVotes = input.settings.synchronousMode == .quorum || input.sync.quorum != 0
         if countsVotes != wasQuorumMode {
             wasQuorumMode = countsVotes
@@ -167,14 +169,31 @@ package struct SynchronousReplication: Sendable, Hashable {
         var picked = Self.selectStandbys(input, stalled: stalled)
         if !countsVotes { picked += Self.departingStandbys(input, replacedBy: picked, stalled: stalled) }
         if !picked.isEmpty { isAwaitingFirstStandby = false }
-        lacksRequiredStandby = picked.isEmpty && input.settings.isSynchronousModeStrict
-        return lacksRequiredStandby ? nextStepWithoutStandby(input) : nextStep(input, towards: picked)
+        lacksRequiredStandby = false
+        guard picked.isEmpty, input.settings.isSynchronousModeStrict else { return nextStep(input, towards: picked) }
+        let unlisted = streamingMembers.standbyNames(input)
+        lacksRequiredStandby = unlisted == nil
+        guard let unlisted, !input.settings.usesWildcardInStrictMode else { return nextStepWithoutStandby(input) }
+        return nextStep(input, waitingForUnlisted: unlisted)
     }
 
     private mutating func nextStep(_ input: StepInput, towards standbys: [MemberName]) -> Step {
         wasQuorumMode
             ? nextStepInQuorumMode(input, QuorumGoal(input, standbys))
             : nextStepInPriorityMode(input, selectedStandbys: standbys)
+    }
+
+    /// Returns the next step in strict mode while members are streaming, but none of them qualifies for `/sync`.
+    private mutating func nextStep(_ input: StepInput, waitingForUnlisted desired: SynchronousNames) -> Step {
+        // Any of these members can confirm a commit without the others, so each must catch up before it is listed.
+        (observedStandbyNames, caughtUpStandbys) = (nil, [])
+        if let claim = stepToClaimSyncKey(input) { return claim }
+        if !input.sync.standbys.isEmpty { return stepToWriteSyncKey(standbys: [], input, because: .removingStandby) }
+        if hasPendingSyncKeyWrite { return stepToWriteSyncKey(standbys: [], input, because: .invalidatingPendingWrite) }
+        let inForce = namesCache.parse(input.status.standbyNames).subtractingConfirmations(
+            forImpostors: namesUsedByOtherClients)
+        return desired.isEquivalent(to: inForce) && requestedStandbyNames == desired
+            ? .noChangeNeeded : .setSynchronousStandbyNames(desired)
     }
 
     /// Returns the next step in strict mode while no eligible standby is streaming. A lost standby leaves `/sync`,
@@ -199,13 +218,7 @@ package struct SynchronousReplication: Sendable, Hashable {
 
     private mutating func nextStepInPriorityMode(_ input: StepInput, selectedStandbys picked: [MemberName]) -> Step {
         let inForce = updateConfirmedStandbys(input)
-        if let leader = input.sync.leader {
-            if !leader.matches(input.me) {
-                return stepToWriteSyncKey(standbys: [], input, because: .syncKeyNamesOtherLeader(leader))
-            }
-        } else {
-            return stepToWriteSyncKey(standbys: [], input, because: .synchronousModeEnabled)
-        }
+        if let claim = stepToClaimSyncKey(input) { return claim }
         let listed = input.sync.standbys
         let kept = listed.filter { inForce.waitsFor($0) }
         if kept != listed { return stepToWriteSyncKey(standbys: kept, input, because: .syncKeyDiffersFromPostgres) }
@@ -255,6 +268,13 @@ package struct SynchronousReplication: Sendable, Hashable {
 
     func stepToWriteSyncKey(standbys: [MemberName], _ input: StepInput, because cause: SyncWriteReason) -> Step {
         .writeSyncKey(SyncState(leader: input.me, standbys: standbys.sorted()), because: cause)
+    }
+
+    /// Returns the write that makes this member the leader in `/sync`, or nil if it already is.
+    func stepToClaimSyncKey(_ input: StepInput) -> Step? {
+        if input.sync.leader?.matches(input.me) == true { return nil }
+        let cause = input.sync.leader.map(SyncWriteReason.syncKeyNamesOtherLeader) ?? .synchronousModeEnabled
+        return stepToWriteSyncKey(standbys: [], input, because: cause)
     }
 
     /// Records which standbys have caught up since commits started waiting for them (HA-182), and returns the effective

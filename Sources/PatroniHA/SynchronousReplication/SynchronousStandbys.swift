@@ -96,10 +96,13 @@ extension SynchronousReplication {
         guard input.settings.synchronousMode == .quorum else {
             return policy.ordered(promotable + others).prefix(desired).map(\.name)
         }
-        // Add standbys that are ineligible for promotion, or are not in a preferred site, only if they are needed to reach
-        // the required count. Such a standby could be the only one that has an acknowledged commit (HA-211).
+        // Add standbys that are ineligible for promotion, accept no connections, or are not in a preferred site, only if
+        // they are needed to reach the required count. Such a standby could be the only one that has an acknowledged
+        // commit (HA-211).
         let all = policy.ordered(promotable + reconnectingStandbys(input, except: chosen.map(\.name)) + others)
-        func isAlwaysVoter(_ member: Member) -> Bool { member.isEligibleForPromotion && policy.prefers(member.site) }
+        func isAlwaysVoter(_ member: Member) -> Bool {
+            member.isRunning && member.isEligibleForPromotion && policy.prefers(member.site)
+        }
         let voters = all.filter(isAlwaysVoter)
         return (voters + all.filter { !isAlwaysVoter($0) }.prefix(max(0, desired - voters.count))).map(\.name)
     }
@@ -129,9 +132,11 @@ extension SynchronousReplication {
         }
     }
 
-    /// Returns the running members that stream from this server and can be synchronous, best first.
+    /// Returns the members that stream from this server and can be synchronous, best first.
     private static func candidates(_ input: StepInput, stalled: Set<String>) -> [Candidate] {
-        let members = input.members.filter { $0.isRunning && $0.tags.canBeSynchronous && !$0.name.matches(input.me) }
+        let members = input.members.filter {
+            ($0.isRunning || $0.isAwaitingSnapshot) && $0.tags.canBeSynchronous && !$0.name.matches(input.me)
+        }
         let streams = input.status.streams.filter {
             $0.confirmedLSN(forSynchronousCommit: input.status.synchronousCommitLevel) != nil
         }
@@ -151,6 +156,7 @@ extension SynchronousReplication {
     }
 
     private static func isBetter(_ left: Candidate, _ right: Candidate) -> Bool {
+        if left.member.isRunning != right.member.isRunning { return left.member.isRunning }
         let (leftPriority, rightPriority) = (left.member.tags.syncPriority, right.member.tags.syncPriority)
         if leftPriority != rightPriority { return leftPriority > rightPriority }
         if left.syncState != right.syncState { return left.syncState > right.syncState }
@@ -171,4 +177,10 @@ extension SynchronousReplication {
         }
         return false
     }
+}
+
+extension Member {
+    /// Whether the member is a replica that has consistent data and can be promoted, but accepts no connections yet. No
+    /// other starting server reports a replication state.
+    fileprivate var isAwaitingSnapshot: Bool { state == .starting && replicationState == "streaming" }
 }
