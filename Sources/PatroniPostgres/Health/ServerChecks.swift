@@ -155,10 +155,10 @@ struct ServerChecks: Sendable {
           CASE WHEN pg_is_in_recovery() THEN sent_lsn ELSE pg_current_wal_flush_lsn() END AS target
          FROM pg_stat_replication WHERE state IN ('streaming', 'catchup')
          UNION ALL SELECT NULL, pg_last_wal_replay_lsn(), EXISTS (\(RecoveryConflict.blockedReplayQuery)),
-          pg_last_wal_receive_lsn()
+          greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn())
          WHERE CASE WHEN pg_is_in_recovery() THEN NOT pg_is_wal_replay_paused() END
           AND current_setting('recovery_min_apply_delay') = '0'
-        ) AS consumers WHERE position < target
+        ) AS consumers WHERE position < target OR is_blocked
         """
 
     private func stallProblems() async throws(SQLError) -> [ClusterProblem] {

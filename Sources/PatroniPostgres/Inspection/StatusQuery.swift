@@ -6,6 +6,9 @@ import PatroniSupport
 enum StatusQuery {
     /// The query for the server's role, timeline and LSNs, as one row. It calls functions instead of views, which
     /// avoids permission checks and joins.
+    ///
+    /// The search for a recovery conflict is skipped only if the server has replayed all that it is streaming. Without a
+    /// WAL receiver, the received LSN is null or unrelated to the WAL that remains to be replayed.
     static let statement = PreparedStatement(
         "patroni_status",
         """
@@ -23,7 +26,8 @@ enum StatusQuery {
          \(SQLRow.epochMicrosecondsSQL("pg_postmaster_start_time()")) AS started, \(SQLRow.epochMicrosecondsSQL("pg_conf_load_time()")) AS reloaded,
          current_setting('server_version_num') AS version, c.timeline_id AS checkpoint_timeline,
          current_setting('recovery_min_apply_delay') AS apply_delay,
-         CASE WHEN pg_is_in_recovery() AND pg_last_wal_receive_lsn() > pg_last_wal_replay_lsn()
+         CASE WHEN pg_is_in_recovery()
+          AND (r.status = 'streaming' AND pg_last_wal_receive_lsn() = pg_last_wal_replay_lsn()) IS NOT TRUE
           THEN EXISTS (\(RecoveryConflict.blockedReplayQuery)) END AS is_blocked
          FROM pg_stat_get_wal_receiver() AS r, pg_control_checkpoint() AS c
         """)
