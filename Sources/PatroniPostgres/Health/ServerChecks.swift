@@ -30,7 +30,8 @@ struct ServerChecks: Sendable {
                     message: "PostgreSQL on \(name) has an invalid configuration: \(error).",
                     advice: "Correct it. Until then, a reload might have no effect, and a restart might fail."))
         }
-        health.problems += [row.flatMap(archivingProblem)].compactMap(\.self)
+        let gap = try await StreamedArchive.timelineGap(on: name, connection, by: deadline)
+        health.problems += [row.flatMap(archivingProblem), gap].compactMap(\.self)
         for slot in try await connection.query(Self.lostSlotsQuery, by: deadline).compactMap({ $0[0] }) {
             health.problems.append(
                 ClusterProblem(
