@@ -131,6 +131,7 @@ simulate-modes: simulator
 	$(SIMULATOR) run --for 30s --histories 400 --mode sites --jobs 2
 	$(SIMULATOR) run --for 30s --histories 400 --mode commits --jobs 2
 	$(SIMULATOR) run --for 20s --histories 400 --mode operations --jobs 2
+	$(SIMULATOR) run --for 15s --histories 200 --mode outages --jobs 2
 
 unseen: simulator ## simulate random new seeds for two minutes
 	@first=$${FIRST:-$$(od -An -N4 -tu4 /dev/urandom | tr -d ' ')}; \
