@@ -1,16 +1,17 @@
-// Strict mode with a standby that streams although its agent does not report it as running.
+// Strict mode while the only standby is starting, or its agent is down.
 
 import PatroniClusterModel
 import TestSupport
 import Testing
 
 extension IntegrationTests {
-    @Suite("Edges: streaming standby that is not reported as running", .serialized, .edge) struct EdgeStartingStandby {
+    @Suite("Edges: starting standby", .serialized, .edge) struct EdgeStartingStandby {
         private func withStrictPair(
             mode: String, _ body: (TestCluster, _ primary: TestMember, _ standby: TestMember) async throws -> Void
         ) async throws {
             var options = ClusterOptions()
             options.dynamic += ["synchronous_mode: \(mode)", "synchronous_mode_strict: true"]
+            options.dynamicPostgres = ["parameters: {max_standby_archive_delay: -1}"]
             let ours = try await Lab.shared.value.ours
             try await TestCluster.with(.etcd3, members: [ours, ours], options: options) { cluster in
                 try await waitForListedStandbys(1, in: cluster)
@@ -48,6 +49,42 @@ extension IntegrationTests {
                 try await waitForListedStandbys(1, in: cluster)
                 try await primary.sql("INSERT INTO t VALUES (2)")
                 await #expect(throws: (any Error).self) { try await standby.sql("SELECT 1") }
+            }
+        }
+
+        @Test func `a query on a restarted standby does not block commits`() async throws {
+            try await withStrictPair(mode: "true") { cluster, primary, standby in
+                func delayReplay(by delay: String) async throws {
+                    _ = try await primary.rest(
+                        "PATCH", "/config",
+                        #"{"postgresql": {"recovery_conf": {"recovery_min_apply_delay": "\#(delay)"}}}"#)
+                }
+                try await primary.sql("SET synchronous_commit = remote_apply; INSERT INTO t VALUES (1)")
+                // The delay holds the replay before the conflicting lock until the query has started.
+                try await delayReplay(by: "1h")
+                try await eventually("the delay") {
+                    try await standby.sql("SHOW recovery_min_apply_delay") == "1h" ? true : nil
+                }
+                try await primary.sql("INSERT INTO t VALUES (2)")
+                try await primary.sql("ALTER TABLE t ADD other int")
+                try await standby.stop()
+                try await waitForListedStandbys(0, in: cluster)
+
+                try standby.start()
+                try await eventually("the restart") { try await standby.sql("TABLE t") }
+                let script =
+                    "\(standby.lab.postgresPrograms)/psql -X '\(TestMember.conninfo([standby.postgresPort]))' "
+                    + "-c 'SELECT pg_sleep(200) FROM t'"
+                let query = Task { try await Shell.run(script, seconds: 210) }
+                defer { query.cancel() }
+                try await eventually("the query") {
+                    try await standby.sql("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'") == "1"
+                        ? true : nil
+                }
+                try await delayReplay(by: "0")
+                try await waitForListedStandbys(1, in: cluster)
+                try await primary.sql("INSERT INTO t VALUES (3)")
+                #expect(try await !query.value.succeeded)
             }
         }
 
