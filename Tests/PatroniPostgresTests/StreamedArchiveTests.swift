@@ -15,7 +15,7 @@ import Testing
 
 @Suite(.fewAtATime) struct StreamedArchiveTests {
     private func withArchiver(of member: TestMember, _ body: () async throws -> Void) async throws {
-        let source = "host=\(member.directory) port=\(member.endpoint.port) user=admin"
+        let source = "host=127.0.0.1 port=\(member.endpoint.port) user=replicator password='rep pass'"
         let archiver = Task {
             try await member.programs.run(
                 "\(member.programs.binDirectory)/pg_receivewal",
