@@ -10,17 +10,27 @@ enum RebootedLeaderRule {
         "former-leader-is-recovering",
         """
         If the former leader has rebooted before its lock expired and is still in crash recovery, this member waits for \
-        up to primary_start_timeout, because it might lack commits. With synchronous replication, it does not wait.
+        up to primary_start_timeout, because it might lack commits. A replica that does not accept connections yet waits \
+        for any former primary that is starting. With synchronous replication, this member does not wait.
         """
     ) { situation in
         guard !situation.promotionEligibility.usesSynchronousReplication, situation.isLeaderLockFree,
             situation.hasLeaderLockBeenFree(forLessThan: situation.settings.primaryStartTimeout),
-            let leader = situation.facts.peers?.first(where: {
-                $0.response?.isRecoveringAsLeader == true && $0.response?.position == nil
-                    && situation.promotionEligibility.permanentPromotionObstacle(for: $0) == nil
-            })
+            let leader = situation.facts.peers?.first(where: { isWorthWaitingFor($0, situation) })
         else { return nil }
         return .endCycle(.formerLeaderIsRecovering(leader.name), again: .milliseconds(500))
+    }
+
+    private static func isWorthWaitingFor(_ peer: PeerStatus, _ situation: Situation) -> Bool {
+        guard peer.response?.position == nil else { return false }
+        if peer.response?.isRecoveringAsLeader == true {
+            return situation.promotionEligibility.permanentPromotionObstacle(for: peer) == nil
+        }
+        // Patroni never elects a replica that has no snapshot, so its former primary always wins, with all commits.
+        guard situation.server.loginRefusal?.isAwaitingSnapshot == true,
+            let member = situation.cluster?.member(peer.name)
+        else { return false }
+        return member.state == .starting && [.primary, .demoted].contains(member.role) && member.isEligibleForPromotion
     }
 
     /// Returns the new value of ``RuleState/recoveringAsLeaderSince``.

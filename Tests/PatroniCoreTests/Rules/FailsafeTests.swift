@@ -115,7 +115,7 @@ import Testing
             "a candidate outside the map is not waited for",
             beta.cluster {
                 $0.failsafe = ["alpha": "http://alpha:8008/patroni", "beta": "http://beta:8008/patroni"]
-            }.asked(.failover(to: "gamma")), world: { $0.peers = [.standby("gamma", at: 100)] },
+            }.asked(.switchover(to: "gamma")), world: { $0.peers = [.standby("gamma", at: 100)] },
             fires: "leader-race/healthiest", doing: [.acquireLeaderLock, .clearFailoverRequest], then: .begins(.promote)
         ),
         Row(

@@ -12,7 +12,20 @@ import Testing
         ($0.position, $0.timeline, $0.isRecoveringAsLeader) = (nil, nil, true)
     }
 
+    /// The former primary's agent returned after the lock had expired.
+    private static let late = replica.cluster { $0.change("alpha") { ($0.state, $0.role) = (.starting, .demoted) } }
+
     static let rows: [Row] = [
+        Row(
+            "a leader that returns too late is not waited for", late, fires: "leader-race/healthiest",
+            doing: [.acquireLeaderLock], then: .begins(.promote)),
+        Row(
+            "a replica without a snapshot waits for it all the same",
+            late.with {
+                var server = $0.server.running
+                server?.loginRefusal = .awaitingSnapshot
+                $0.server = server.map(ServerStatus.running) ?? .stopped
+            }, fires: "leader-race/former-leader-is-recovering", then: .settles(.formerLeaderIsRecovering("alpha"))),
         Row(
             "an asynchronous replica waits", replica, world: { $0.peers = [recovering] },
             fires: "leader-race/former-leader-is-recovering", then: .settles(.formerLeaderIsRecovering("alpha"))),
