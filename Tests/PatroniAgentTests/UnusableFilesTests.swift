@@ -20,6 +20,8 @@ import Testing
         init() throws {
             var template = Array("/tmp/patroni-files-XXXXXX".utf8CString)
             path = String(cString: try #require(mkdtemp(&template)))
+            // Root runs pg_controldata as another user.
+            try run("chmod 755 .")
         }
 
         deinit { _ = system("rm -rf '\(path)'") }

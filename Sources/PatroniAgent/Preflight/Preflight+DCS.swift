@@ -37,9 +37,11 @@ extension Preflight {
             found = cluster
             findings.append(.ok("store", "\(dcs.dcsType): \(Self.summary(cluster))"))
             findings.append(Self.latencyFinding(times, settings: configuration.cluster))
-            findings.append(await systemIdentifierFinding(cluster))
-            findings += [await strictModeFinding(in: cluster)].compactMap(\.self)
-            if ClusterDCSLocation.needsSearchOfAlternateLocations(cluster) {
+            if canInspectServer {
+                findings.append(await systemIdentifierFinding(cluster))
+                findings += [await strictModeFinding(in: cluster)].compactMap(\.self)
+            }
+            if canInspectServer, ClusterDCSLocation.needsSearchOfAlternateLocations(cluster) {
                 findings += [await clusterLocationFinding()].compactMap(\.self)
             }
         } catch {

@@ -19,7 +19,11 @@ struct Preflight: Sendable {
     var postgresSettings: PostgresSettings { localConfiguration.postgres }
     var binaries: PostgresBinaries {
         PostgresBinaries(binDirectory: postgresSettings.binDirectory, programNames: postgresSettings.binaryNames)
+            .withoutRootPrivileges
     }
+    /// Whether the checks that read the control file or log in to PostgreSQL can run. Root cannot run them safely: the
+    /// database user might have chosen pg_controldata, or the library that libpq loads for `sslkey`.
+    var canInspectServer: Bool { !SystemInfo.isSuperuser }
     var controlDataReader: ControlDataReader {
         ControlDataReader(dataDirectory: postgresSettings.dataDirectory, binaries: binaries, time: time)
     }
@@ -33,12 +37,10 @@ struct Preflight: Sendable {
         var findings = configurationFindings + [restAPIProtectionFinding, systemUserFinding]
         findings.append(binariesFinding(version))
         findings += await offPool { dataDirectoryFindings(binaryVersion: version) }
-        // Root neither runs pg_controldata nor logs in, because libpq loads a library that `sslkey` names.
-        let isRoot = SystemInfo.isSuperuser
-        if !isRoot { findings += [await controlDataFinding()].compactMap { $0 } }
+        if canInspectServer { findings += [await controlDataFinding()].compactMap { $0 } }
         findings += await offPool { [configurationDirectoryFinding].compactMap { $0 } + writablePathFindings }
         findings.append(await postgresPortFinding(server))
-        findings += [await connectionFinding(isRunning: server != nil && !isRoot)].compactMap { $0 }
+        findings += [await connectionFinding(isRunning: server != nil && canInspectServer)].compactMap { $0 }
         findings += await debianRegistrationAndRemovalFindings()
         let restPort = await restPortFinding()
         findings.append(restPort)

@@ -30,7 +30,7 @@ extension PostgresBinaries {
     /// The database user can choose the binaries: it owns `DATA_DIR.bin_dir`, and often the configuration file or the
     /// binaries themselves. Root therefore runs them as `nobody`, and without its environment. The owner of the data
     /// directory is no alternative, because the configuration could name any user's directory.
-    private var withoutRootPrivileges: PostgresBinaries {
+    package var withoutRootPrivileges: PostgresBinaries {
         guard SystemInfo.isSuperuser, commandPrefix.isEmpty else { return self }
         let kept = ["PATH", "LD_LIBRARY_PATH"].compactMap { name in
             EnvironmentVariables.value(name).map { "\(name)=\($0)" }
