@@ -207,7 +207,7 @@ final class ShutdownCoordinator {
     ) async -> ShutdownSequence.Event {
         let deadline = timeout.map { now + $0 }
         var isEscalated = false
-        var stoppingStateDue = wasLeader ? nil : now + Self.stoppingStateDelay
+        var stoppingStateDue = wasLeader || jobs.isDemoting ? nil : now + Self.stoppingStateDelay
         while true {
             switch stopResult.resolvedValue {
             case .success: return .serverStopped(await monitor.shutdownCheckpoint(by: now + .seconds(2)))
