@@ -39,7 +39,7 @@ import Testing
             try await restart(new)
 
             let database = try await new.database()
-            let blocking = try await SQLConnection.open(new.superuser, by: soon())
+            let blocking = try await SQLConnection.openAsApplication(new.superuser, by: soon())
             try await blocking.execute("BEGIN; SELECT * FROM t", by: soon())
             try await new.value("ALTER SYSTEM RESET recovery_min_apply_delay")
             try await new.value("SELECT pg_reload_conf()")

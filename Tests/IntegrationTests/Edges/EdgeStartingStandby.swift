@@ -32,8 +32,8 @@ extension IntegrationTests {
                 let savepoints = String(repeating: "SAVEPOINT s; INSERT INTO t VALUES (0);", count: 70)
                 let script =
                     "\(primary.lab.postgresPrograms)/psql -X '\(TestMember.conninfo([primary.postgresPort]))' "
-                    + "-c 'BEGIN; \(savepoints) SELECT pg_sleep(200)'"
-                let batch = Task { try await Shell.run(script, seconds: 210) }
+                    + "-c 'BEGIN; \(savepoints) SELECT pg_sleep(900)'"
+                let batch = Task { try await Shell.run(script, seconds: 910) }
                 defer { batch.cancel() }
                 try await eventually("the transaction is open") {
                     try await primary.sql("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'") == "1"
@@ -74,8 +74,8 @@ extension IntegrationTests {
                 try await eventually("the restart") { try await standby.sql("TABLE t") }
                 let script =
                     "\(standby.lab.postgresPrograms)/psql -X '\(TestMember.conninfo([standby.postgresPort]))' "
-                    + "-c 'SELECT pg_sleep(200) FROM t'"
-                let query = Task { try await Shell.run(script, seconds: 210) }
+                    + "-c 'SELECT pg_sleep(900) FROM t'"
+                let query = Task { try await Shell.run(script, seconds: 910) }
                 defer { query.cancel() }
                 try await eventually("the query") {
                     try await standby.sql("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'") == "1"
