@@ -236,9 +236,13 @@ enum LeaderRace {
         },
         Rule(
             "not-allowed",
-            "If this member is tagged nofailover, it does not take part in the election (HA-089)."
+            """
+            If this member is tagged nofailover, it does not take part in the election, unless it is the leader that \
+            has rebooted before its lock expired (HA-089).
+            """
         ) { situation in
-            situation.isEligibleForPromotion ? nil : .endCycle(.taggedNoFailover, again: .seconds(1))
+            situation.isEligibleForPromotion || situation.isReturningLeader
+                ? nil : .endCycle(.taggedNoFailover, again: .seconds(1))
         },
         Rule(
             "without-watchdog",

@@ -38,7 +38,7 @@ enum RaceComparison {
             guard lag > situation.settings.maximumLagOnFailover,
                 !RequestedFailoverRace.isRequestDue(situation)
                     || RequestedFailoverRace.lacksFinalWAL(at: situation.ownLSN, situation),
-                !situation.isLeaderInSyncKey,
+                !situation.isLeaderInSyncKey, !situation.isReturningLeader,
                 !situation.isRestoredToEarlierPoint
             else { return nil }
             return .endCycle(.tooFarBehind(lag), again: .seconds(1))
@@ -194,7 +194,7 @@ enum RaceComparison {
                 // already has every commit acknowledged since it became the leader in `/sync`.
                 if sync.leader?.matches(situation.me) == true, response.isInRecovery { return false }
             }
-            return tags(peer, response, situation).isEligibleForPromotion || isQuorumVoter(peer, situation)
+            return isEligible(peer, response, situation) || isQuorumVoter(peer, situation)
         }
     }
 
@@ -217,10 +217,14 @@ enum RaceComparison {
     /// Whether the peer is a quorum voter on this member's timeline that can never be promoted. Its additional WAL was not
     /// acknowledged if enough other voters are at or behind this member, which `too-few-votes` checks.
     private static func isVoterOnly(_ peer: PeerStatus, _ situation: Situation) -> Bool {
-        guard let response = peer.response, !tags(peer, response, situation).isEligibleForPromotion else {
+        guard let response = peer.response, !isEligible(peer, response, situation) else {
             return false
         }
         return (response.timeline ?? Timeline(1)) <= (situation.timeline ?? Timeline(1))
+    }
+
+    private static func isEligible(_ peer: PeerStatus, _ response: PeerResponse, _ situation: Situation) -> Bool {
+        tags(peer, response, situation).isEligibleForPromotion || response.isRecoveringAsLeader == true
     }
 
     private static func tags(_ peer: PeerStatus, _ response: PeerResponse, _ situation: Situation) -> Tags {

@@ -23,9 +23,7 @@ enum RebootedLeaderRule {
 
     private static func isWorthWaitingFor(_ peer: PeerStatus, _ situation: Situation) -> Bool {
         guard peer.response?.position == nil else { return false }
-        if peer.response?.isRecoveringAsLeader == true {
-            return situation.promotionEligibility.permanentPromotionObstacle(for: peer) == nil
-        }
+        if let response = peer.response, response.isRecoveringAsLeader == true { return !response.hasWatchdogFailed }
         // Patroni never elects a replica that has no snapshot, so its former primary always wins, with all commits.
         guard situation.server.loginRefusal?.isAwaitingSnapshot == true,
             let member = situation.cluster?.member(peer.name)
@@ -35,20 +33,25 @@ enum RebootedLeaderRule {
 
     /// Returns the new value of ``RuleState/recoveringAsLeaderSince``.
     static func recoveryStart(_ observation: Observation, _ state: RuleState) -> Moment? {
-        guard observation.server.running == nil, state.startFailure == nil, state.crashedAt == nil,
-            state.ownTimeline != nil, case .initialized = observation.dataDirectory
-        else { return nil }
+        guard !observation.server.isPrimary else { return nil }
         if case .cluster(let cluster) = observation.dcs, let leader = cluster.leaderName, leader != observation.me {
             return nil
         }
-        return state.recoveringAsLeaderSince
-            ?? (observation.nameConflict == .lockHeldByOtherAgent ? observation.now : nil)
+        let hasFoundOwnLock = observation.nameConflict == .lockHeldByOtherAgent && state.ownTimeline != nil
+        return state.recoveringAsLeaderSince ?? (hasFoundOwnLock ? observation.now : nil)
     }
 }
 
 extension RuleState {
     /// Whether the other members have to wait for this member's crash recovery before they elect a leader.
     package func isRecoveringAsLeader(at now: Moment, _ settings: ClusterSettings) -> Bool {
-        recoveringAsLeaderSince.map { now - $0 < settings.primaryStartTimeout } ?? false
+        guard let since = recoveringAsLeaderSince, startFailure == nil, crashedAt == nil else { return false }
+        return now - since < settings.primaryStartTimeout
     }
+}
+
+extension Situation {
+    /// Whether this member held the leader lock before a reboot, and no member has been the leader since. Its promotion
+    /// is not a failover, so neither `nofailover` nor `maximum_lag_on_failover` applies.
+    var isReturningLeader: Bool { ruleState.recoveringAsLeaderSince != nil && observation.isUnconfirmedClone != true }
 }

@@ -64,7 +64,7 @@ package struct RuleState: Sendable, Hashable, Codable {
     package private(set) var hasHeldLease: Bool?
     /// Whether a cancelled switchover might have stopped the primary, which must then be started again.
     package private(set) var isSwitchoverCancelled: Bool?
-    /// When this agent found the leader lock from before a reboot, while its former primary was not running yet.
+    /// When this agent found the leader lock from before a reboot. It is nil once any member has become the primary.
     package private(set) var recoveringAsLeaderSince: Moment?
     /// Since when every probe of a former leader that is not fenced has failed.
     package var formerLeaderUnreachableSince: Moment?
@@ -161,6 +161,7 @@ extension RuleState {
         if directory == .empty { systemIdentifier = nil }
         guard previous != nil, previous != systemIdentifier else { return }
         (ownTimeline, lastLeaderStreamedFrom, raceBackoffUntil, divergence) = (nil, nil, nil, .unchecked)
+        recoveringAsLeaderSince = nil
     }
 
     private mutating func recordReplayProgress(_ observation: Observation) {

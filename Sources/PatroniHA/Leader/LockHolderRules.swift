@@ -57,7 +57,7 @@ enum LockHolderRules {
                 """
             ) {
                 situation in
-                guard !situation.isEligibleForPromotion else { return nil }
+                guard !situation.isEligibleForPromotion, !situation.isReturningLeader else { return nil }
                 return situation.hasPerformed(.releaseLeaderLock)
                     ? .endCycle(.taggedNoFailover) : .act(.releaseLeaderLock, because: .taggedNoFailover)
             },

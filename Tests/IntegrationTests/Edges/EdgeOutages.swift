@@ -134,7 +134,8 @@ extension IntegrationTests {
                 try await Shell.check(
                     """
                     cd \(second.folder) && mv data old && \(programs)/initdb -N -A trust -U postgres data \
-                    && \(programs)/pg_resetwal -l 000000010000000100000000 data
+                    && \(programs)/pg_resetwal -l 000000010000000100000000 data \
+                    && \(programs)/postgres --single -D data template1 < /dev/null
                     """)
                 try await cluster.etcd?.remove("/service/\(cluster.scope)/initialize")
                 try second.start()

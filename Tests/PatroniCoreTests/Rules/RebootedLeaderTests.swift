@@ -15,7 +15,24 @@ import Testing
     /// The former primary's agent returned after the lock had expired.
     private static let late = replica.cluster { $0.change("alpha") { ($0.state, $0.role) = (.starting, .demoted) } }
 
+    private static let rebooted = Observation.crashedPrimary.noLease.with { $0.nameConflict = .lockHeldByOtherAgent }
+    private static let recovered = Observation.primary.server(.standby(streaming: false)).unlocked
+
     static let rows: [Row] = [
+        Row(
+            "the leader returns although it is tagged nofailover", recovered.tagged("nofailover"),
+            memory: { $0.update(with: rebooted) }, fires: "leader-race/healthiest", doing: [.acquireLeaderLock],
+            then: .begins(.promote)),
+        Row(
+            "the leader returns although its last LSN was inside an incomplete record",
+            recovered.settings { $0.maximumLagOnFailover = ByteCount(0) }.cluster { $0.status.leaderLSN = LSN(128) },
+            memory: { $0.update(with: rebooted) }, fires: "leader-race/healthiest", doing: [.acquireLeaderLock],
+            then: .begins(.promote)),
+        Row(
+            "a replica yields to that leader although it is tagged nofailover",
+            replica.cluster { $0.change("alpha") { $0 = $0.tagged("nofailover") } },
+            world: { $0.peers = [recovering.with { $0.position = LSN(101) }] }, fires: "leader-race/peer-is-ahead",
+            then: .settles(.peerIsAhead("alpha"))),
         Row(
             "a leader that returns too late is not waited for", late, fires: "leader-race/healthiest",
             doing: [.acquireLeaderLock], then: .begins(.promote)),
@@ -47,7 +64,7 @@ import Testing
 
     @Test(arguments: rows) func `decides as the table states`(_ row: Row) { row.check() }
 
-    @Test func `the leader reports its recovery until it runs, fails, is replaced or times out`() {
+    @Test func `the leader reports its recovery until it is a primary, fails, is replaced or times out`() {
         let starting = Observation.crashedPrimary.unlocked.server(.starting)
         func isReported(after later: Observation, hasSeenLock: Bool = true) -> Bool {
             var state = RuleState()
@@ -61,7 +78,8 @@ import Testing
         }
         #expect(isReported(after: starting))
         #expect(!isReported(after: starting, hasSeenLock: false))
-        #expect(!isReported(after: starting.server(.standby())))
+        #expect(isReported(after: starting.server(.standby())))
+        #expect(!isReported(after: starting.server(.primary())))
         #expect(!isReported(after: starting.server(.stopped)))
         #expect(!isReported(after: starting.ledBy("beta")))
         #expect(!isReported(after: starting.with { $0.now = .start + .seconds(300) }))
