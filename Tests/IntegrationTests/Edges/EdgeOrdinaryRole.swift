@@ -16,6 +16,7 @@ extension IntegrationTests {
                 try await leader.sql(
                     """
                     CREATE TABLE public.calls (n int); CREATE ROLE app; CREATE SCHEMA app AUTHORIZATION app;
+                    GRANT USAGE ON SCHEMA app TO PUBLIC; GRANT INSERT ON public.calls TO PUBLIC;
                     CREATE FUNCTION app.planted(name, name) RETURNS text LANGUAGE sql
                         AS 'INSERT INTO public.calls VALUES (1); SELECT pg_catalog.concat($1, $2)';
                     CREATE OPERATOR app.|| (function = app.planted, leftarg = name, rightarg = name);
@@ -33,11 +34,11 @@ extension IntegrationTests {
                 }
                 #expect(try await leader.sql("TABLE public.calls") == "")
 
-                try await eventually("the drill has run", within: .seconds(120)) {
-                    try await leader.control(
-                        "drill --force --dsn '\(TestMember.conninfo([leader.postgresPort, replica.postgresPort], extra: "target_session_attrs=read-write"))' -f json"
-                    ).output.contains("{")
-                }
+                try await eventually("the cluster is ready") { try await leader.control("ready").succeeded }
+                let target = TestMember.conninfo(
+                    cluster.members.map(\.postgresPort), extra: "target_session_attrs=read-write")
+                let drill = try await leader.control("drill switchover --force -f json --dsn '\(target)'", seconds: 400)
+                try #require(drill.output.contains("rows_acknowledged"), "\(drill)")
                 #expect(try await replica.sql("SELECT count(*) FROM public.calls WHERE n = 2") == "0")
                 #expect(try await replica.sql("SELECT count(*) FROM pg_namespace WHERE nspname ~ 'drill'") == "0")
             }
