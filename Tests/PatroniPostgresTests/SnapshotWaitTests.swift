@@ -16,7 +16,7 @@ import Testing
         try await withMembers(member) {
             try await member.bootstrap()
             try await member.value("CREATE TABLE t (id int)")
-            let batch = try await SQLConnection.open(member.superuser, by: soon())
+            let batch = try await SQLConnection.openAsApplication(member.superuser, by: soon())
             let savepoints = String(repeating: "SAVEPOINT s; INSERT INTO t VALUES (0);", count: 70)
             try await batch.execute("BEGIN; " + savepoints, by: soon())
             try await member.value("CHECKPOINT")
