@@ -302,9 +302,11 @@ enum RaceComparison {
         situation.promotionEligibility.usesSynchronousReplication
     }
 
-    /// Whether the peer is the former leader, whose extra WAL was never acknowledged to any client (HA-099).
+    /// Whether the peer is the former leader, whose extra WAL has no synchronous commits (HA-099). A leader that has
+    /// rebooted within `ttl` keeps its precedence, and with it the commits that did not wait for a standby.
     private static func isFormerSyncLeader(_ peer: PeerStatus, _ situation: Situation) -> Bool {
-        usesSynchronousReplication(situation) && situation.cluster?.sync.leader?.matches(peer.name) == true
+        usesSynchronousReplication(situation) && peer.response?.isRecoveringAsLeader != true
+            && situation.cluster?.sync.leader?.matches(peer.name) == true
     }
 
     private static func isQuorumVoter(_ peer: PeerStatus, _ situation: Situation) -> Bool {

@@ -11,10 +11,10 @@ enum RebootedLeaderRule {
         """
         If the former leader has rebooted before its lock expired and is still in crash recovery, this member waits for \
         up to primary_start_timeout, because it might lack commits. A replica that does not accept connections yet waits \
-        for any former primary that is starting. With synchronous replication, this member does not wait.
+        for any former primary that is starting.
         """
     ) { situation in
-        guard !situation.promotionEligibility.usesSynchronousReplication, situation.isLeaderLockFree,
+        guard situation.isLeaderLockFree,
             situation.hasLeaderLockBeenFree(forLessThan: situation.settings.primaryStartTimeout),
             let leader = situation.facts.peers?.first(where: { isWorthWaitingFor($0, situation) })
         else { return nil }
@@ -24,11 +24,16 @@ enum RebootedLeaderRule {
     private static func isWorthWaitingFor(_ peer: PeerStatus, _ situation: Situation) -> Bool {
         guard peer.response?.position == nil else { return false }
         if let response = peer.response, response.isRecoveringAsLeader == true { return !response.hasWatchdogFailed }
+        // The member key outlasts a stalled agent by up to `ttl`. While the old lock existed, the agent marked the key.
+        guard let member = situation.cluster?.member(peer.name) else { return false }
+        let isStartingPrimary = member.state == .starting && [.primary, .demoted].contains(member.role)
+        let leader = situation.observation.lastClusterWithLeader?.leaderMember
+        if leader?.name == peer.name, leader?.conflictingInstance != nil {
+            return isStartingPrimary || member.conflictingInstance != nil
+        }
         // Patroni never elects a replica that has no snapshot, so its former primary always wins, with all commits.
-        guard situation.server.loginRefusal?.isAwaitingSnapshot == true,
-            let member = situation.cluster?.member(peer.name)
-        else { return false }
-        return member.state == .starting && [.primary, .demoted].contains(member.role) && member.isEligibleForPromotion
+        return situation.server.loginRefusal?.isAwaitingSnapshot == true && isStartingPrimary
+            && member.isEligibleForPromotion
     }
 
     /// Returns the new value of ``RuleState/recoveringAsLeaderSince``.

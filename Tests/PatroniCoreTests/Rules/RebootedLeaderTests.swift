@@ -18,6 +18,15 @@ import Testing
     private static let rebooted = Observation.crashedPrimary.noLease.with { $0.nameConflict = .lockHeldByOtherAgent }
     private static let recovered = Observation.primary.server(.standby(streaming: false)).unlocked
 
+    private static let synchronous = replica.settings { $0.synchronousMode = .on }
+        .cluster { $0.sync = SyncState(leader: "alpha", standbys: ["beta"]) }
+    /// The rebooted agent marked the leader's member key before the lock expired.
+    private static let marked = late.with {
+        $0.lastClusterWithLeader?.change("alpha") {
+            $0.conflictingInstance = AgentInstance(id: "2", hostBootAndDataDirectoryID: "2", seniorityTimestamp: .noon)
+        }
+    }
+
     static let rows: [Row] = [
         Row(
             "the leader returns although it is tagged nofailover", recovered.tagged("nofailover"),
@@ -51,11 +60,20 @@ import Testing
             memory: { $0.leaderLockFreeSince = .start - .seconds(300) }, world: { $0.peers = [recovering] },
             fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
-            "a synchronous standby does not wait",
-            replica.settings { $0.synchronousMode = .on }
-                .cluster { $0.sync = SyncState(leader: "alpha", standbys: ["beta"]) },
-            world: { $0.peers = [recovering] }, fires: "leader-race/healthiest", doing: [.acquireLeaderLock],
-            then: .begins(.promote)),
+            "a synchronous standby waits too", synchronous, world: { $0.peers = [recovering] },
+            fires: "leader-race/former-leader-is-recovering", then: .settles(.formerLeaderIsRecovering("alpha"))),
+        Row(
+            "a synchronous standby yields to the recovered leader", synchronous,
+            world: { $0.peers = [recovering.with { $0.position = LSN(101) }] }, fires: "leader-race/peer-is-ahead",
+            then: .settles(.peerIsAhead("alpha"))),
+        Row(
+            "the wait outlasts an agent that does not respond", marked,
+            fires: "leader-race/former-leader-is-recovering",
+            then: .settles(.formerLeaderIsRecovering("alpha"))),
+        Row(
+            "the wait ends when the start has failed",
+            marked.cluster { $0.change("alpha") { $0.state = .startFailed } },
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "a manual failover ends the wait", replica.asked(.failover(to: "beta")), world: { $0.peers = [recovering] },
             fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderLock, .clearFailoverRequest],
