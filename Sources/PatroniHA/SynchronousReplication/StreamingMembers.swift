@@ -5,21 +5,24 @@ import PatroniClusterModel
 /// The members that stream from the primary, whatever their agents report. A WAL receiver confirms commits even if its
 /// server accepts no connections or its agent is down.
 struct StreamingMembers: Sendable, Hashable {
-    /// A member whose key has expired keeps its last known tags and site until it disconnects.
+    /// A member whose key has expired keeps its last known tags and site.
     private var members: [Member] = []
 
     mutating func update(_ input: SynchronousReplication.StepInput) {
-        let expired = members.filter { known in !input.members.contains { $0.name.matches(known.name) } }
-        members = (input.members + expired).filter { member in
-            !member.name.matches(input.me)
-                && input.status.streams.contains { $0.name.matches(member.name) && $0.isStreaming }
+        members = input.members + members.filter { known in !input.members.contains { $0.name.matches(known.name) } }
+        // If the key expired before this agent started, the retained slot shows that the client is a member.
+        for stream in input.status.streams where !members.contains(where: { $0.name.matches(stream.name) }) {
+            if input.retainedSlots.contains(stream.name.slotName) { members.append(Member(name: stream.name)) }
         }
     }
 
     /// Returns a `synchronous_standby_names` value that lets any eligible member confirm a commit, or nil if there is no
     /// such member. The value guarantees nothing about a particular member, so `/sync` must list no standby.
     func standbyNames(_ input: SynchronousReplication.StepInput) -> SynchronousNames? {
-        let names = members.filter { $0.tags.canBeSynchronous && input.sitePolicy.allows($0.site) }.map(\.name)
+        let names = members.filter { member in
+            !member.name.matches(input.me) && member.tags.canBeSynchronous && input.sitePolicy.allows(member.site)
+                && input.status.streams.contains { $0.name.matches(member.name) && $0.isStreaming }
+        }.map(\.name)
         if names.isEmpty { return nil }
         let usesAny =
             input.status.supportsQuorumCommit && (names.count > 1 || input.settings.synchronousMode == .quorum)

@@ -22,6 +22,8 @@ package struct SynchronousReplication: Sendable, Hashable {
         package var reconnectDeadline: Moment?
         /// The time since each member last accepted a heartbeat, keyed by normalized name.
         package var heartbeatAges: [String: Duration] = [:]
+        /// The slots of present and recently absent members (`retain_slots`).
+        package var retainedSlots: [String] = []
 
         package init(
             me: MemberName, site: Site? = nil, settings: ClusterSettings, members: [Member], sync: SyncState,

@@ -42,6 +42,7 @@ final class SyncPlanner {
             status: status, now: now,
             reconnectDeadline: standbyReconnectDeadline)
         view.heartbeatAges = heartbeats.heartbeatAges(at: now)
+        view.retainedSlots = cluster.status.retainedSlots ?? []
         let previous = plan
         let step = plan.nextStep(view)
         if plan.lacksRequiredStandby, !previous.lacksRequiredStandby {

@@ -110,14 +110,25 @@ import Testing
     }
 
     @Test(arguments: modes)
-    func `a member whose key has expired confirms commits until it disconnects`(mode: SynchronousMode) throws {
+    func `a member whose key has expired confirms commits whenever it streams`(mode: SynchronousMode) throws {
         var leader = Leader(mode)
         try leader.settle([.replica("beta")], streaming: ["beta"])
         try leader.settle([], streaming: ["beta"])
         #expect(leader.listed.isEmpty && leader.names.waitsFor("beta"))
         try leader.settle([], streaming: [])
-        try leader.settle([], streaming: ["beta"])
         #expect(leader.names.isPlaceholder)
+        try leader.settle([], streaming: ["beta"])
+        #expect(leader.listed.isEmpty && leader.names.waitsFor("beta"))
+    }
+
+    @Test(arguments: modes)
+    func `a restarted agent recognizes a member without a key by its retained slot`(mode: SynchronousMode) throws {
+        var leader = Leader(mode)
+        try leader.settle([], streaming: ["beta", "barman"])
+        #expect(leader.names.isPlaceholder)
+        leader.input.retainedSlots = ["alpha", "beta"]
+        try leader.settle([], streaming: ["beta", "barman"])
+        #expect(leader.listed.isEmpty && leader.names.waitsFor("beta") && !leader.names.waitsFor("barman"))
     }
 
     @Test(arguments: modes)
