@@ -55,7 +55,9 @@ extension IntegrationTests {
                 try await leader.sql("CREATE ROLE app PASSWORD 'planted-password'")
                 try await leader.sql("DO $$BEGIN RAISE LOG 'checkpoint starting: %', 'planted-row'; END$$")
                 try await eventually("a problem quotes the log", within: .seconds(90)) {
-                    _ = try? await leader.sql("DO $$BEGIN RAISE 'out of memory for %', 'planted-row'; END$$")
+                    _ = try? await leader.sql(
+                        "SET log_error_verbosity = 'default'; DO $$BEGIN RAISE 'out of memory for %', 'planted-row'; END$$"
+                    )
                     return try await leader.control("why -f json").output.contains("server-error")
                 }
                 try await leader.sql("CHECKPOINT")
