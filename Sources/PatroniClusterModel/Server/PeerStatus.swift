@@ -44,7 +44,7 @@ package struct PeerResponse: Sendable, Hashable, Codable {
     package var replayedPosition: LSN?
     /// See ``StandbyProgress/isReplayBlocked``. Patroni and older builds do not report it.
     package var isReplayBlocked: Bool?
-    /// Whether the member was the leader, has rebooted within `ttl`, and is still in crash recovery. Patroni and older
+    /// Whether the member was the leader, has rebooted within `ttl`, and has not been replaced. Patroni and older
     /// builds do not report it.
     package var isRecoveringAsLeader: Bool?
 
