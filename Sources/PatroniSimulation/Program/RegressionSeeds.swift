@@ -184,6 +184,10 @@ enum RegressionSeeds {
         SimulationID(seed: 19507, mode: .operations),
         // After a standby cluster was promoted in maintenance mode, each streaming member waited for another one.
         SimulationID(seed: 30_001_605, mode: .synchronous),
+        // After a power loss, a replica replaced the recovering leader, or every member waited for a snapshot.
+        SimulationID(seed: 1, mode: .outages),
+        // A leader that was rebuilt from an old backup replaced the only complete copy.
+        SimulationID(seed: 6, mode: .outages),
     ]
 
     /// Seeds that still violate an invariant because their bug is not fixed. The simulator prints these violations but
