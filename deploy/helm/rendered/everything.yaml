@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 8ea040d1e3cf76ab
+# Rendered by scripts/render-charts from chart 20810f13de633834
 ---
 # Source: patroni/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1
@@ -9,7 +9,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
     prometheus: main
 spec:
   selector:
@@ -37,7 +37,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
     prometheus: main
 spec:
   groups:
@@ -199,7 +199,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
   annotations:
     team: db
 spec:
@@ -222,7 +222,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   maxUnavailable: 2
   selector:
@@ -238,7 +238,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   podSelector:
     matchLabels:
@@ -273,7 +273,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 rules:
 - apiGroups: ['']
   resources: ["endpoints"]
@@ -294,7 +294,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -314,7 +314,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
   annotations:
     service.beta.kubernetes.io/aws-load-balancer-internal: "true"
 spec:
@@ -333,7 +333,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
   annotations:
     patroni/cluster: '{"bypass":true,"lock":"store","podsService":"batman-pods","restapiUser":true,"store":"endpoints","tls":true}'
 spec:
@@ -356,7 +356,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -382,7 +382,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   clusterIP: None
 ---
@@ -396,7 +396,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
   annotations:
     patroni/cluster: '{"bypass":true,"lock":"store","podsService":"batman-pods","restapiUser":true,"store":"endpoints","tls":true}'
 type: Opaque
@@ -494,7 +494,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   replicas: 5
   serviceName: "batman-pods"
@@ -805,7 +805,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   secretName: "batman-tls"
   dnsNames:

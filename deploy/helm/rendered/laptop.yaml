@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 8ea040d1e3cf76ab
+# Rendered by scripts/render-charts from chart 20810f13de633834
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1
@@ -9,7 +9,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -19,7 +19,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 rules:
 - apiGroups: ['']
   resources: ["configmaps"]
@@ -37,7 +37,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -56,7 +56,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
   annotations:
     # The volumes survive `helm uninstall`, so their passwords must survive it too.
     helm.sh/resource-policy: keep
@@ -76,7 +76,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   type: "ClusterIP"
   selector:
@@ -97,7 +97,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
   annotations:
     patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":false}'
 spec:
@@ -120,7 +120,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -147,7 +147,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
   annotations:
     patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":false}'
 type: Opaque
@@ -169,7 +169,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   replicas: 1
   serviceName: "demo-members"

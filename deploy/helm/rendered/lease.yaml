@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 8ea040d1e3cf76ab
+# Rendered by scripts/render-charts from chart 20810f13de633834
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -11,7 +11,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   backoffLimit: 10
   template:
@@ -78,7 +78,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   maxUnavailable: 1
   selector:
@@ -95,7 +95,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -105,7 +105,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 rules:
 - apiGroups: ['']
   resources: ["endpoints"]
@@ -138,7 +138,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -159,7 +159,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 rules:
 - apiGroups: ['']
   resources: [endpoints]
@@ -179,7 +179,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -198,7 +198,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
   annotations:
     # The volumes survive `helm uninstall`, so their passwords must survive it too.
     helm.sh/resource-policy: keep
@@ -218,7 +218,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   type: "ClusterIP"
   ports:
@@ -235,7 +235,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
   annotations:
     patroni/cluster: '{"bypass":true,"lock":"both","podsService":"demo-pods","restapiUser":true,"store":"endpoints","tls":true}'
 spec:
@@ -258,7 +258,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -284,7 +284,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   clusterIP: None
 ---
@@ -298,7 +298,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
   annotations:
     patroni/cluster: '{"bypass":true,"lock":"both","podsService":"demo-pods","restapiUser":true,"store":"endpoints","tls":true}'
 type: Opaque
@@ -337,7 +337,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   replicas: 3
   serviceName: "demo-pods"

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 8ea040d1e3cf76ab
+# Rendered by scripts/render-charts from chart 20810f13de633834
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -11,7 +11,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   backoffLimit: 10
   template:
@@ -78,7 +78,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
     release: prometheus
 spec:
   selector:
@@ -108,7 +108,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
     release: prometheus
 spec:
   groups:
@@ -270,7 +270,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   maxUnavailable: 1
   selector:
@@ -287,7 +287,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -297,7 +297,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 rules:
 - apiGroups: ['']
   resources: ["configmaps"]
@@ -315,7 +315,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -335,7 +335,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   type: "ClusterIP"
   selector:
@@ -356,7 +356,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
   annotations:
     patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
 spec:
@@ -379,7 +379,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -406,7 +406,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
   annotations:
     patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
 type: Opaque
@@ -445,7 +445,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   replicas: 3
   serviceName: "demo-members"

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 8ea040d1e3cf76ab
+# Rendered by scripts/render-charts from chart 20810f13de633834
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -11,7 +11,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   backoffLimit: 10
   template:
@@ -78,7 +78,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   selector:
     matchLabels:
@@ -105,7 +105,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   groups:
   - name: patroni
@@ -266,7 +266,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   maxUnavailable: 1
   selector:
@@ -283,7 +283,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -293,7 +293,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 rules:
 - apiGroups: ['']
   resources: ["configmaps"]
@@ -311,7 +311,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -331,7 +331,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   type: "ClusterIP"
   selector:
@@ -352,7 +352,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
   annotations:
     patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
 spec:
@@ -375,7 +375,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -402,7 +402,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
   annotations:
     patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
 type: Opaque
@@ -463,7 +463,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   replicas: 5
   serviceName: "demo-members"

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 8ea040d1e3cf76ab
+# Rendered by scripts/render-charts from chart 20810f13de633834
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -11,7 +11,7 @@ metadata:
     application: patroni
     cluster-name: "tenant-a"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   backoffLimit: 10
   template:
@@ -79,7 +79,7 @@ metadata:
     application: patroni
     cluster-name: "tenant-a"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   maxUnavailable: 1
   selector:
@@ -97,7 +97,7 @@ metadata:
     application: patroni
     cluster-name: "tenant-a"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 rules:
 - apiGroups: ['']
   resources: ["configmaps"]
@@ -115,7 +115,7 @@ metadata:
     application: patroni
     cluster-name: "tenant-a"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -135,7 +135,7 @@ metadata:
     application: patroni
     cluster-name: "tenant-a"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   type: "ClusterIP"
   selector:
@@ -156,7 +156,7 @@ metadata:
     application: patroni
     cluster-name: "tenant-a"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
   annotations:
     patroni/cluster: '{"bypass":false,"lock":"store","podsService":"tenant-a-members","restapiUser":true,"store":"configmaps","tls":true}'
 spec:
@@ -179,7 +179,7 @@ metadata:
     application: patroni
     cluster-name: "tenant-a"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -206,7 +206,7 @@ metadata:
     application: patroni
     cluster-name: "tenant-a"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
   annotations:
     patroni/cluster: '{"bypass":false,"lock":"store","podsService":"tenant-a-members","restapiUser":true,"store":"configmaps","tls":true}'
 type: Opaque
@@ -245,7 +245,7 @@ metadata:
     application: patroni
     cluster-name: "tenant-a"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.0"
+    helm.sh/chart: "patroni-3.3.1"
 spec:
   replicas: 3
   serviceName: "tenant-a-members"
