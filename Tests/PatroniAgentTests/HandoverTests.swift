@@ -72,6 +72,8 @@ import Testing
         try await rig.running(alpha, beta) {
             try await rig.settled(alpha, beta)
             await beta.server.trouble { $0.isCutOff = true }
+            // The replica must lack more than the shutdown checkpoint, which contains no commit.
+            try await alpha.server.checkpoint(by: rig.time.now + .seconds(1))
             await alpha.agent.requestShutdown()
             try await rig.eventually("the checkpoint is written") { await alpha.server.primaryUntil != nil }
             // Otherwise, `patronictl why` reports that the leader cannot reach the DCS.
