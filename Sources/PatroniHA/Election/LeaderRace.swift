@@ -282,24 +282,21 @@ enum LeaderRace {
                 !isManualFailoverToSelf(situation),
                 situation.observation.dcsRollback == nil
             else { return nil }
-            // The former leader's response shows whether it still has the data that `/sync` refers to.
-            if situation.cluster?.sync.standbys.isEmpty == true, situation.facts.peers == nil,
-                !situation.otherMembers.isEmpty
-            {
-                return .fetch(.statusOfPeers)
-            }
+            // The responses show whether the listed members still have the data that `/sync` refers to.
+            if situation.facts.peers == nil, !situation.otherMembers.isEmpty { return .fetch(.statusOfPeers) }
             return .endCycle(.notSynchronous, again: .seconds(1))
         },
         Rule(
             "unconfirmed-clone",
             """
             If the data directory was cloned or restored after a leader added this member to /sync, the member is not \
-            promoted automatically, because the new data might lack acknowledged commits. If /sync lists no other \
-            member, the election compares LSNs instead.
+            promoted automatically, because the new data might lack acknowledged commits. If that is true of every \
+            member in /sync, the election compares LSNs instead.
             """
         ) { situation in
-            situation.isOutrankedClone && !isManualFailoverToSelf(situation)
-                ? .endCycle(.unconfirmedClone, again: .seconds(1)) : nil
+            guard situation.isOutrankedClone, !isManualFailoverToSelf(situation) else { return nil }
+            return situation.facts.peers == nil && !situation.otherMembers.isEmpty
+                ? .fetch(.statusOfPeers) : .endCycle(.unconfirmedClone, again: .seconds(1))
         },
     ]
 

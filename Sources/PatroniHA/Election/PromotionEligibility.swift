@@ -109,23 +109,26 @@ extension Situation {
         return PromotionEligibility(cluster, settings)
     }
 
-    /// Whether `/sync` lists only the former leader, and that member's data has been replaced. The key then proves nothing
-    /// about any member, and the election compares LSNs as with asynchronous replication.
+    /// Whether the data of every member in `/sync` has been replaced. The key then proves nothing about any member, and the
+    /// election compares LSNs as with asynchronous replication.
     ///
-    /// The other members take part only if the former leader could be promoted itself. Otherwise an operator has to decide,
+    /// An unlisted member takes part only if a listed one could be promoted itself. Otherwise an operator has to decide,
     /// because a member that is down might have more commits.
     var isSyncKeyVoid: Bool {
-        guard isLeaderLockFree || holdsLeaderLock, let cluster, cluster.sync.standbys.isEmpty,
-            let leader = cluster.sync.leader
-        else { return false }
-        if leader.matches(me) { return observation.isUnconfirmedClone == true }
-        guard let response = facts.peers?.first(where: { $0.name.matches(leader) })?.response,
-            response.isUnconfirmedClone == true, let position = response.position
-        else { return false }
-        return position.lag(behind: cluster.status.leaderLSN ?? .zero) <= settings.maximumLagOnFailover
+        guard isLeaderLockFree || holdsLeaderLock, let cluster, let leader = cluster.sync.leader else { return false }
+        if cluster.sync.contains(me), observation.isUnconfirmedClone != true { return false }
+        var positions: [LSN] = []
+        for name in [leader] + cluster.sync.standbys where !name.matches(me) {
+            guard let response = facts.peers?.first(where: { $0.name.matches(name) })?.response,
+                response.isUnconfirmedClone == true, let position = response.position
+            else { return false }
+            positions.append(position)
+        }
+        return cluster.sync.contains(me)
+            || positions.contains { $0.lag(behind: cluster.status.leaderLSN ?? .zero) <= settings.maximumLagOnFailover }
     }
 
-    /// Whether `/sync` lists other members, and lists this member for data that has been replaced since.
+    /// Whether `/sync` lists this member for data that has been replaced since, and another listed member might be intact.
     var isOutrankedClone: Bool { observation.isUnconfirmedClone == true && !isSyncKeyVoid }
 
     package func promotionObstacle(for peer: PeerStatus) -> PromotionObstacle? {

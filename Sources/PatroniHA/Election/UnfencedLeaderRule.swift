@@ -47,8 +47,10 @@ extension Observation {
             case .cluster(let cluster) = dcs
         else { return false }
         guard let upstream = standby.upstream else { return true }
-        return !cluster.members.contains {
-            $0.name != leader.name && $0.endpoint?.host == upstream.host && $0.endpoint?.port == upstream.port
+        func isUpstream(_ member: Member) -> Bool {
+            member.endpoint?.host == upstream.host && member.endpoint?.port == upstream.port
         }
+        if leader.endpoint != nil { return isUpstream(leader) }
+        return !cluster.members.contains { $0.name != leader.name && isUpstream($0) }
     }
 }

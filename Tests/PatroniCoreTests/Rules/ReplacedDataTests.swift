@@ -36,6 +36,13 @@ import Testing
             "the unlisted member with more WAL is promoted instead", unlisted, world: { $0.peers = [clone] },
             fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
+            "if all listed members were rebuilt, the most advanced one is promoted",
+            unlisted.cluster { $0.sync = SyncState(leader: "alpha", standbys: ["beta"]) }.with {
+                $0.isUnconfirmedClone = true
+            },
+            world: { $0.peers = [clone] }, fires: "leader-race/healthiest", doing: [.acquireLeaderLock],
+            then: .begins(.promote)),
+        Row(
             "with quorum commit too", unlisted.settings { $0.synchronousMode = .quorum }, world: { $0.peers = [clone] },
             fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(

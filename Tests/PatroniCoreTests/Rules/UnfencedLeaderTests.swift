@@ -54,6 +54,10 @@ import Testing
             "without a saved address, the WAL receiver is the evidence", restarted(streamingFrom: "alpha"),
             fires: rule, then: .settles(.formerLeaderRunsWithoutAgent("alpha"))),
         Row(
+            "streaming from a replica without an agent is not evidence if the leader's address is known",
+            restarted(streamingFrom: "delta").with { $0.savedUnfencedLeader = .primary("alpha") }, fires: rule,
+            then: .settles(.confirmingFormerLeaderIsDown("alpha"))),
+        Row(
             "streaming from another replica is not evidence", restarted(streamingFrom: "gamma"),
             fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
