@@ -282,8 +282,9 @@ enum LeaderRace {
                 !isManualFailoverToSelf(situation),
                 situation.observation.dcsRollback == nil
             else { return nil }
-            // The responses show whether the listed members still have the data that `/sync` refers to.
-            if situation.facts.peers == nil, !situation.otherMembers.isEmpty { return .fetch(.statusOfPeers) }
+            // A rebuilt leader publishes `nosync`, and `/sync` might then be void. Otherwise the query is only a delay.
+            let leader = situation.cluster?.members.first { situation.cluster?.sync.leader?.matches($0.name) == true }
+            if leader?.tags.canBeSynchronous == false, situation.facts.peers == nil { return .fetch(.statusOfPeers) }
             return .endCycle(.notSynchronous, again: .seconds(1))
         },
         Rule(

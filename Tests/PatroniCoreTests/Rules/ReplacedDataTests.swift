@@ -10,6 +10,7 @@ import Testing
     private static let replica = Observation.standby.server(.standby(streaming: false)).unlocked
     private static let unlisted = replica.settings { $0.synchronousMode = .on }
         .cluster { $0.sync = SyncState(leader: "alpha", standbys: []) }
+        .cluster { $0.change("alpha") { $0 = $0.tagged("nosync") } }
     private static let rebuilt = unlisted.with { ($0.me, $0.isUnconfirmedClone) = ("alpha", true) }
     private static let clone = PeerStatus.standby("alpha", at: 90).with { $0.isUnconfirmedClone = true }
     private static let upgraded = Observation.stoppedStandby.unlocked.history(3).cluster { $0.initialize = .absent }
