@@ -43,6 +43,7 @@ import Testing
             return FailoverRisks(promoting: member, in: cluster).warnings.joined()
         }
         #expect(warnings { _ in }.isEmpty)
+        #expect(warnings { $0.configuration = nil }.contains("has lost the cluster's keys"))
         #expect(warnings { $0.status.leaderLSN = LSN(2000) }.contains("behind the highest known LSN"))
         #expect(warnings { ($0.status.leaderLSN, $0.leader) = (LSN(2000), Leader(name: "alpha")) }.isEmpty)
         #expect(warnings { $0.history = TimelineHistory(stored: #"[[1, 500, ""]]"#) }.contains("after timeline 1"))

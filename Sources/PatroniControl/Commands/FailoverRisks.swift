@@ -30,7 +30,14 @@ struct FailoverRisks {
                 HINT: Make sure that PostgreSQL is stopped on the former primary before you fail over.
                 """
         }
-        guard candidate.replicationState == "streaming" else { return nil }
+        guard candidate.replicationState == "streaming" else {
+            guard cluster.configuration == nil else { return nil }
+            return """
+                WARNING: The DCS has lost the cluster's keys. If the former primary is still running, a failover causes \
+                split-brain. Nothing shows whether "\(candidate.name)" has all committed transactions.
+                HINT: Make sure that PostgreSQL is stopped on the former primary before you fail over.
+                """
+        }
         return """
             WARNING: The cluster has no leader, but "\(candidate.name)" is still streaming. If the former primary is \
             running without its agent, a failover causes split-brain and can lose committed transactions.

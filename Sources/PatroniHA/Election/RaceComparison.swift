@@ -105,6 +105,8 @@ enum RaceComparison {
             (HA-100, HA-405).
             """
         ) { situation in
+            // That member might exceed the lag limit, from which only the returning leader is exempt.
+            if situation.isReturningLeader { return nil }
             let ours = situation.observation.tags.failoverPriority
             let preference = situation.sitePreference
             let better = equallyAdvancedPeers(situation).first {
