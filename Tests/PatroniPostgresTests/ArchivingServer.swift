@@ -90,7 +90,8 @@ struct ArchivingServer {
         let recovery = other ?? recovery()
         let plan = try await recovery.plan(to: target, primary: connection)
         _ = try await recovery.run(plan) { _ in }
-        return try await recovery.server().query("SELECT n::text FROM t ORDER BY t.n", in: "postgres").compactMap {
+        return try await recovery.server().query("SELECT n::text FROM public.t ORDER BY t.n", in: "postgres").compactMap
+        {
             Int($0)
         }
     }

@@ -127,7 +127,9 @@ import Testing
             for (target, timeline, rows) in [(lost, Timeline(2), ["1"]), (later, Timeline(1), ["1", "2", "3"])] {
                 let plan = try await recovery.plan(to: target, timeline: timeline, primary: live.connection)
                 _ = try await recovery.run(plan) { _ in }
-                #expect(try await recovery.server().query("SELECT n::text FROM t ORDER BY 1", in: "postgres") == rows)
+                #expect(
+                    try await recovery.server().query("SELECT n::text FROM public.t ORDER BY 1", in: "postgres") == rows
+                )
             }
 
             try await live.shell("sed -i -E 's,(/[0-9A-F]*)[0-9A-F]{2},\\1F8,' repo/archive/test/*/00000002.history")
@@ -281,7 +283,7 @@ import Testing
                 if line.contains("retrying") { _ = rename(away, archive) }
             }
             #expect(FileReading.exists(FilePath(archive)))
-            #expect(try await recovery.server().query("SELECT n::text FROM t", in: "postgres") == ["1"])
+            #expect(try await recovery.server().query("SELECT n::text FROM public.t", in: "postgres") == ["1"])
         }
     }
 
