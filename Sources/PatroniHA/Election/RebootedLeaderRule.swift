@@ -26,6 +26,8 @@ enum RebootedLeaderRule {
         if let response = peer.response, response.isRecoveringAsLeader == true { return !response.hasWatchdogFailed }
         // The member key outlasts a stalled agent by up to `ttl`. While the old lock existed, the agent marked the key.
         guard let member = situation.cluster?.member(peer.name) else { return false }
+        // If the members in `/sync` were rebuilt, any other member might have the only copy of acknowledged commits.
+        if member.state == .starting, situation.isSyncKeyVoid { return true }
         let isStartingPrimary = member.state == .starting && [.primary, .demoted].contains(member.role)
         let leader = situation.observation.lastClusterWithLeader?.leaderMember
         if leader?.name == peer.name, leader?.conflictingInstance != nil {

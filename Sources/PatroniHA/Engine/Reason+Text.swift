@@ -60,7 +60,7 @@ extension Reason {
             """
         case .formerLeaderIsRecovering(let leader):
             """
-            not promoting because the former leader \(leader) is in crash recovery and might have more commits (waiting for \
+            not promoting because \(leader) is in crash recovery and might have more commits (waiting for \
             up to primary_start_timeout; "patronictl failover" ends the wait)
             """
         case .planUnreadable(let key): "not promoting because the DCS key \"\(key)\" does not contain a valid plan"

@@ -31,6 +31,10 @@ import Testing
             world: { $0.peers = [.standby("beta", at: 101)] }, fires: "leader-race/peer-is-ahead",
             then: .settles(.peerIsAhead("beta"))),
         Row(
+            "a rebuilt leader waits for a member that is starting",
+            rebuilt.cluster { $0.change("beta") { $0.state = .starting } }, world: { $0.peers = [.silent("beta")] },
+            fires: "leader-race/former-leader-is-recovering", then: .settles(.formerLeaderIsRecovering("beta"))),
+        Row(
             "a rebuilt leader that has caught up is promoted", rebuilt, fires: "leader-race/healthiest",
             doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
