@@ -76,9 +76,11 @@ enum RaceComparison {
             maximum_lag_on_failover is ignored (HA-099).
             """
         ) { situation in
-            competingPeers(situation).first {
-                isPeerAhead($0, situation) && !isFormerSyncLeader($0, situation) && canJoinRace($0, situation)
-                    && !isVoterOnly($0, situation)
+            // A rebuilt member also yields to one that cannot be elected, whose commits its promotion would destroy.
+            let isRebuilt = situation.observation.isUnconfirmedClone == true
+            return competingPeers(situation).first {
+                isPeerAhead($0, situation) && !isFormerSyncLeader($0, situation)
+                    && (isRebuilt || canJoinRace($0, situation) && !isVoterOnly($0, situation))
             }
             .map { .endCycle(.peerIsAhead($0.name), again: .seconds(1)) }
         },
@@ -197,6 +199,7 @@ enum RaceComparison {
                 if sync.leader?.matches(situation.me) == true, response.isInRecovery { return false }
             }
             return isEligible(peer, response, situation) || isQuorumVoter(peer, situation)
+                || situation.observation.isUnconfirmedClone == true
         }
     }
 

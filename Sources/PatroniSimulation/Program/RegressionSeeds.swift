@@ -188,6 +188,8 @@ enum RegressionSeeds {
         SimulationID(seed: 1, mode: .outages),
         // A leader that was rebuilt from an old backup replaced the only complete copy.
         SimulationID(seed: 6, mode: .outages),
+        // The same, while that copy was still starting.
+        SimulationID(seed: 126, mode: .outages),
     ]
 
     /// Seeds that still violate an invariant because their bug is not fixed. The simulator prints these violations but

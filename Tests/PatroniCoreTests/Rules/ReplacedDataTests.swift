@@ -35,6 +35,11 @@ import Testing
             rebuilt.cluster { $0.change("beta") { $0.state = .starting } }, world: { $0.peers = [.silent("beta")] },
             fires: "leader-race/former-leader-is-recovering", then: .settles(.formerLeaderIsRecovering("beta"))),
         Row(
+            "a rebuilt leader yields to a member with more WAL that cannot be elected",
+            rebuilt.cluster { $0.change("beta") { $0 = $0.tagged("nofailover") } },
+            world: { $0.peers = [.standby("beta", at: 101)] }, fires: "leader-race/peer-is-ahead",
+            then: .settles(.peerIsAhead("beta"))),
+        Row(
             "a rebuilt leader that has caught up is promoted", rebuilt, fires: "leader-race/healthiest",
             doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
