@@ -154,7 +154,7 @@ extension RuleState {
         recoveringAsLeaderSince = RebootedLeaderRule.recoveryStart(observation, self)
     }
 
-    /// The data has been replaced if the directory is empty or has another system identifier, whoever has replaced it.
+    /// An empty directory or another system identifier shows that the agent or an operator has replaced the data.
     private mutating func discardFactsOfReplacedData(_ directory: DataDirectoryState) {
         let previous = systemIdentifier
         if case .initialized(let control) = directory { systemIdentifier = control.systemIdentifier }

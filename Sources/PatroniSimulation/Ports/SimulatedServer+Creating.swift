@@ -9,7 +9,7 @@ import PatroniSupport
 
 extension SimulatedServer {
     func bootstrap(_ settings: BootstrapSettings) async throws(JobFailure) {
-        guard await cancellableDelay(.seconds(1)...(.seconds(3))) else { throw JobFailure("called off") }
+        guard await cancellableDelay(.seconds(1)...(.seconds(3))) else { throw JobFailure("cancelled") }
         if isDiskStalled { throw JobFailure("initdb failed") }
         try withPostgresServers { fleet throws(ModelFailure) in try fleet.createDatabase(on: id, at: world.now) }
         try await start(.primary, timeout: .seconds(3600))
@@ -96,9 +96,9 @@ extension SimulatedServer {
 
     private func divergence(from other: ServerID?) async -> Divergence {
         guard await cancellableDelay(.milliseconds(30)...(.milliseconds(300))), let other else {
-            return .comparisonFailed("called off")
+            return .comparisonFailed("cancelled")
         }
-        guard await waitForSingleUserRecovery() else { return .comparisonFailed("called off") }
+        guard await waitForSingleUserRecovery() else { return .comparisonFailed("cancelled") }
         if isDiskStalled { return .comparisonFailed("the control data can't be read") }
         let found = world.postgresServers.divergence(of: id, from: other, at: world.now)
         log("compared with \(world.postgresServers[other].name): \(JobOutcome.divergenceChecked(found).text)")
