@@ -1,5 +1,6 @@
 // A rewind or a clone is complete only when its files are on disk. A valid control file does not prove that.
 
+import Glibc
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniHA
@@ -105,6 +106,23 @@ import Testing
         try FileTree.create(data.appending("global"))
         for name in files + ["global/pg_control"] { try AtomicFile.write(data.appending(name), "x", policy: .unsynced) }
         try AtomicFile.write(CloneMarker.path(data), marker, policy: .unsynced)
+        #expect(IncompleteDataDirectory.isAbandoned(data) == isDiscarded)
+    }
+
+    @Test(arguments: [("", false), ("data/global", true)])
+    func `a manual restore after the reboot is not taken for the interrupted clone`(
+        alsoFromEarlierBoot: String, isDiscarded: Bool
+    ) throws {
+        let root = FilePath(try makePostgresDirectory())
+        defer { try? FileTree.remove(root) }
+        let data = root.appending("data")
+        try FileTree.create(data.appending("global"))
+        try AtomicFile.write(data.appending("global/pg_control"), "x", policy: .unsynced)
+        try AtomicFile.write(CloneMarker.path(data), "boot earlier\n", policy: .unsynced)
+        for path in [CloneMarker.path(data), root.appending(alsoFromEarlierBoot)] {
+            var beforeBoot = utimbuf(actime: 1, modtime: 1)
+            try #require(utime(path.string, &beforeBoot) == 0)
+        }
         #expect(IncompleteDataDirectory.isAbandoned(data) == isDiscarded)
     }
 

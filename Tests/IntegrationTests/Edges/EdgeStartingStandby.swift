@@ -7,11 +7,12 @@ import Testing
 extension IntegrationTests {
     @Suite("Edges: starting standby", .serialized, .edge) struct EdgeStartingStandby {
         private func withStrictPair(
-            mode: String, _ body: (TestCluster, _ primary: TestMember, _ standby: TestMember) async throws -> Void
+            mode: String, usesSlots: Bool = true,
+            _ body: (TestCluster, _ primary: TestMember, _ standby: TestMember) async throws -> Void
         ) async throws {
             var options = ClusterOptions()
             options.dynamic += ["synchronous_mode: \(mode)", "synchronous_mode_strict: true"]
-            options.dynamicPostgres = ["parameters: {max_standby_archive_delay: -1}"]
+            options.dynamicPostgres = ["parameters: {max_standby_archive_delay: -1}", "use_slots: \(usesSlots)"]
             let ours = try await Lab.shared.value.ours
             try await TestCluster.with(.etcd3, members: [ours, ours], options: options) { cluster in
                 try await waitForListedStandbys(1, in: cluster)
@@ -88,13 +89,26 @@ extension IntegrationTests {
             }
         }
 
-        @Test func `a standby whose agent is down confirms commits`() async throws {
-            try await withStrictPair(mode: "true") { cluster, primary, standby in
+        @Test(arguments: [true, false])
+        func `a standby whose agent is down confirms commits, also after a restart of the leader's agent`(
+            usesSlots: Bool
+        ) async throws {
+            try await withStrictPair(mode: "true", usesSlots: usesSlots) { cluster, primary, standby in
                 try await standby.killAgent()
                 try await waitForListedStandbys(0, in: cluster)
                 // The leader changes synchronous_standby_names, if at all, directly after /sync.
                 try await Task.sleep(for: .seconds(3))
                 try await primary.sql("INSERT INTO t VALUES (1)")
+
+                let memberKey = try await cluster.key("members/\(primary.name)")
+                try await primary.killAgent()
+                try primary.start()
+                try await eventually("the new agent has published its member key") {
+                    try await cluster.key("members/\(primary.name)") != memberKey ? true : nil
+                }
+                try await steadily("commits succeed", for: .seconds(5)) {
+                    try await primary.sql("INSERT INTO t VALUES (2) RETURNING n").hasPrefix("2")
+                }
                 try standby.start()
                 try await waitForListedStandbys(1, in: cluster)
             }

@@ -71,6 +71,10 @@ import Testing
             fires: "leader-race/former-leader-is-recovering",
             then: .settles(.formerLeaderIsRecovering("alpha"))),
         Row(
+            "the wait outlasts a restart of that agent, which then reports a replica",
+            marked.cluster { $0.change("alpha") { $0.role = .replica } },
+            fires: "leader-race/former-leader-is-recovering", then: .settles(.formerLeaderIsRecovering("alpha"))),
+        Row(
             "the wait ends when the start has failed",
             marked.cluster { $0.change("alpha") { $0.state = .startFailed } },
             fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),

@@ -35,6 +35,14 @@ import Testing
             rebuilt.cluster { $0.change("beta") { $0.state = .starting } }, world: { $0.peers = [.silent("beta")] },
             fires: "leader-race/former-leader-is-recovering", then: .settles(.formerLeaderIsRecovering("beta"))),
         Row(
+            "that wait begins after a rebuild that has outlasted primary_start_timeout",
+            rebuilt.cluster { $0.change("beta") { $0.state = .starting } },
+            memory: {
+                $0.leaderLockFreeSince = .start - .seconds(3600)
+                $0.update(with: rebuilt.server(.starting))
+            }, world: { $0.peers = [.silent("beta")] },
+            fires: "leader-race/former-leader-is-recovering", then: .settles(.formerLeaderIsRecovering("beta"))),
+        Row(
             "a rebuilt leader yields to a member with more WAL that cannot be elected",
             rebuilt.cluster { $0.change("beta") { $0 = $0.tagged("nofailover") } },
             world: { $0.peers = [.standby("beta", at: 101)] }, fires: "leader-race/peer-is-ahead",

@@ -100,4 +100,22 @@ import Testing
         detector.observe(.healthy, me: "beta", at: .start, ClusterSettings())
         #expect(detector.lastSeen.unfencedLeader == nil)
     }
+
+    @Test(arguments: [false, true])
+    func `the saved leader expires with the system identifier`(wasRemoved: Bool) throws {
+        var (detector, cluster) = (DCSRollbackDetector(), Cluster.healthy)
+        cluster.change("alpha") { $0.isPaused = true }
+        detector.observe(cluster, me: "beta", at: .start, ClusterSettings())
+        (cluster.leader, cluster.members) = (nil, [])
+        if wasRemoved {
+            cluster.initialize = .absent
+            detector.recordRollback(to: cluster, at: .start, ttl: .seconds(30), reclaimDeadline: nil)
+        }
+        detector.observe(cluster, me: "beta", at: .start, ClusterSettings())
+        #expect(detector.lastSeen.unfencedLeader?.name == "alpha")
+
+        cluster.initialize = .done(try #require(SystemIdentifier("7000000000000000999")))
+        detector.observe(cluster, me: "beta", at: .start, ClusterSettings())
+        #expect(detector.lastSeen.unfencedLeader == nil)
+    }
 }

@@ -132,6 +132,26 @@ import Testing
     }
 
     @Test(arguments: modes)
+    func `a restarted agent keeps the member that commits wait for, even without a slot`(mode: SynchronousMode) throws {
+        var leader = Leader(mode)
+        try leader.settle([.replica("beta")], streaming: ["beta", "barman"])
+        try leader.settle([], streaming: ["beta", "barman"])
+        leader.machine = SynchronousReplication()
+        try leader.settle([], streaming: ["beta", "barman"])
+        #expect(leader.listed.isEmpty && leader.names.waitsFor("beta") && !leader.names.waitsFor("barman"))
+    }
+
+    @Test(arguments: modes)
+    func `a client that was synchronous before synchronous_mode was enabled is not a member`(mode: SynchronousMode)
+        throws
+    {
+        var leader = Leader(mode)
+        (leader.input.sync, leader.input.status.standbyNames) = (.none, "barman")
+        try leader.settle([], streaming: ["barman"])
+        #expect(leader.names.isPlaceholder)
+    }
+
+    @Test(arguments: modes)
     func `a member that exceeds the maximum lag confirms commits without being listed`(mode: SynchronousMode) throws {
         var leader = Leader(mode)
         leader.input.settings.maximumLagOnSyncNode = ByteCount(10)
