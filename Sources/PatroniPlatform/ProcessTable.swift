@@ -108,18 +108,20 @@ package enum ProcessTable {
 
     /// Returns the wall-clock time at which the process started.
     package static func startTime(of entry: ProcessEntry) -> WallTime? {
-        guard let boot = bootTime else { return nil }
+        guard let boot = bootTime?.microseconds else { return nil }
         let ticks = UInt64(max(1, sysconf(Int32(_SC_CLK_TCK))))
         return WallTime(
-            microseconds: boot * 1_000_000 + Int64(clamping: entry.startTicksSinceBoot / ticks * 1_000_000)
+            microseconds: boot + Int64(clamping: entry.startTicksSinceBoot / ticks * 1_000_000)
                 + Int64(clamping: entry.startTicksSinceBoot % ticks * 1_000_000 / ticks))
     }
 
-    /// The boot time in seconds since 1970, as the kernel currently computes it.
-    private static var bootTime: Int64? {
+    /// The wall-clock time of the boot, as the kernel currently computes it.
+    package static var bootTime: WallTime? {
         guard let bytes = try? FileReading.bytes("/proc/stat", limit: 1 << 20) else { return nil }
         for line in bytes.split(separator: 10) where line.starts(with: Array("btime ".utf8)) {
-            return Int64(String(decoding: line.dropFirst(6), as: UTF8.self))
+            return Int64(String(decoding: line.dropFirst(6), as: UTF8.self)).map {
+                WallTime(microseconds: $0 * 1_000_000)
+            }
         }
         return nil
     }

@@ -177,9 +177,7 @@ enum LeaderRace {
             leader lock, because another member has been promoted since (HA-087).
             """
         ) { situation in
-            guard situation.isPaused, situation.isPrimary, let (own, recorded) = timelineMismatch(situation), own != nil
-            else { return nil }
-            return .endCycle(.olderTimeline(own: own, recorded: recorded))
+            situation.isPaused && situation.isPrimary ? situation.outdatedTimelineReason.map { .endCycle($0) } : nil
         },
         Rule(
             "paused-replaced-primary",
@@ -198,8 +196,7 @@ enum LeaderRace {
             member has been promoted since (HA-087).
             """
         ) { situation in
-            guard situation.isPrimary, !situation.isPaused, let (own, _) = timelineMismatch(situation), own != nil
-            else { return nil }
+            guard situation.isPrimary, !situation.isPaused, situation.outdatedTimelineReason != nil else { return nil }
             let reason: Reason =
                 situation.isEligibleForPromotion ? .demotedNotHealthiest : .demotedBecauseTaggedNoFailover
             return .act(.startJob(.demote(.immediateWithoutLock)), because: reason)
@@ -241,8 +238,7 @@ enum LeaderRace {
             has rebooted before its lock expired (HA-089).
             """
         ) { situation in
-            situation.isEligibleForPromotion || situation.isReturningLeader
-                ? nil : .endCycle(.taggedNoFailover, again: .seconds(1))
+            situation.isEligibleForPromotion ? nil : .endCycle(.taggedNoFailover, again: .seconds(1))
         },
         Rule(
             "without-watchdog",
@@ -296,23 +292,11 @@ enum LeaderRace {
             """
         ) { situation in
             guard situation.isOutrankedClone, !isManualFailoverToSelf(situation) else { return nil }
-            return situation.facts.peers == nil && !situation.otherMembers.isEmpty
-                ? .fetch(.statusOfPeers) : .endCycle(.unconfirmedClone, again: .seconds(1))
+            return situation.pendingPeerQuery ?? .endCycle(.unconfirmedClone, again: .seconds(1))
         },
     ]
 
     static func isManualFailoverToSelf(_ situation: Situation) -> Bool {
         situation.promotionEligibility.isManualFailover(to: situation.me)
-    }
-
-    /// Returns this member's timeline and the timeline recorded in the DCS if they do not match, or nil otherwise. An
-    /// older or unknown local timeline is a mismatch. So is a local timeline that has the recorded ID but comes from a
-    /// different promotion.
-    static func timelineMismatch(_ situation: Situation) -> (own: Timeline?, recorded: Timeline)? {
-        guard let recorded = situation.cluster?.timeline, !situation.settings.isStandbyCluster,
-            !situation.isLeaderInSyncKey
-        else { return nil }
-        guard let own = situation.timeline else { return (nil, recorded) }
-        return own < recorded || situation.hasConflictingTimeline ? (own, recorded) : nil
     }
 }

@@ -26,9 +26,6 @@ package struct PromotionEligibility: Sendable, Hashable {
         return isMissingFromSyncKey(name) && !isManualFailover(to: name) ? .notSynchronous : nil
     }
 
-    /// Whether `/sync` determines which members have all acknowledged commits.
-    var usesSynchronousReplication: Bool { settings.isSynchronous && cluster?.sync.isEmpty == false }
-
     /// Whether `/sync` is set but lists the member neither as leader nor as standby. Such a member might be missing
     /// commits (HA-093).
     func isMissingFromSyncKey(_ name: MemberName) -> Bool {
@@ -108,6 +105,9 @@ extension Situation {
         cluster.sync = .none
         return PromotionEligibility(cluster, settings)
     }
+
+    /// Whether `/sync` determines which members have all acknowledged commits.
+    var usesSynchronousReplication: Bool { settings.isSynchronous && cluster?.sync.isEmpty == false && !isSyncKeyVoid }
 
     /// Whether the data of every member in `/sync` has been replaced. The key then proves nothing about any member, and the
     /// election compares LSNs as with asynchronous replication.

@@ -14,16 +14,12 @@ enum RaceComparison {
             promoted (HA-097).
             """
         ) { situation in
-            guard let (own, recorded) = LeaderRace.timelineMismatch(situation),
-                own != nil || situation.settings.checkTimeline
-            else {
-                return nil
-            }
-            let wait = Decision.endCycle(.olderTimeline(own: own, recorded: recorded), again: .seconds(1))
+            let unknown = situation.settings.checkTimeline ? situation.unknownTimelineReason : nil
+            guard let reason = situation.outdatedTimelineReason ?? unknown else { return nil }
+            let wait = Decision.endCycle(reason, again: .seconds(1))
             guard situation.settings.allowsOlderTimeline,
-                situation.promotionEligibility.timelineObstacle(for: own) == nil
+                situation.promotionEligibility.timelineObstacle(for: situation.timeline) == nil
             else { return wait }
-            if situation.facts.peers == nil, !situation.otherMembers.isEmpty { return .fetch(.statusOfPeers) }
             return situation.decideIfFailoverIsPossible(wait)
         },
         Rule(
@@ -53,7 +49,7 @@ enum RaceComparison {
             because the values in the DCS can be up to loop_wait old (HA-095).
             """
         ) { situation in
-            situation.facts.peers == nil && !situation.otherMembers.isEmpty ? .fetch(.statusOfPeers) : nil
+            situation.pendingPeerQuery
         },
         RestoredDCSRules.replacementReportedByPeerRule,
         Rule(
@@ -188,11 +184,11 @@ enum RaceComparison {
             // A member on an older timeline does not compete, regardless of its LSN, because its WAL is not part of the
             // cluster's history. Two such members are compared with each other.
             if response.isInRecovery, situation.promotionEligibility.isOutdated(response.timeline),
-                LeaderRace.timelineMismatch(situation)?.own == nil
+                situation.outdatedTimelineReason == nil
             {
                 return false
             }
-            if usesSynchronousReplication(situation), let sync = situation.cluster?.sync, !sync.contains(peer.name) {
+            if situation.usesSynchronousReplication, let sync = situation.cluster?.sync, !sync.contains(peer.name) {
                 if situation.settings.synchronousMode == .on { return false }
                 // If `/sync` names this member as the leader, ignore replicas that `/sync` does not list. This member
                 // already has every commit acknowledged since it became the leader in `/sync`.
@@ -205,7 +201,7 @@ enum RaceComparison {
 
     /// Returns the competitors that have this member's LSN, except for the former leader.
     private static func equallyAdvancedPeers(_ situation: Situation) -> [PeerStatus] {
-        let former = usesSynchronousReplication(situation) ? situation.cluster?.sync.leader : lastLeader(situation)
+        let former = situation.usesSynchronousReplication ? situation.cluster?.sync.leader : lastLeader(situation)
         return competingPeers(situation).filter { peer in
             peer.name != former && canJoinRace(peer, situation) && peer.response?.position == situation.ownLSN
                 && failoverPriority(of: peer, in: situation) > 0
@@ -262,7 +258,7 @@ enum RaceComparison {
     }
 
     static func usesQuorum(_ situation: Situation) -> Bool {
-        usesSynchronousReplication(situation)
+        situation.usesSynchronousReplication
             && (situation.settings.synchronousMode == .quorum || situation.cluster?.sync.quorum != 0)
     }
 
@@ -273,7 +269,7 @@ enum RaceComparison {
     private static func isPeerAhead(_ peer: PeerStatus, _ situation: Situation) -> Bool {
         guard let position = peer.response?.position else { return false }
         let isAfterRestore = situation.observation.dcsRollback != nil && !situation.isStandbyCluster
-        if usesSynchronousReplication(situation) || isAfterRestore || LeaderRace.timelineMismatch(situation) != nil,
+        if situation.usesSynchronousReplication || isAfterRestore || situation.outdatedTimelineReason != nil,
             let isNewer = peer.hasNewerTimeline(than: situation.timeline)
         {
             return isNewer
@@ -290,7 +286,7 @@ enum RaceComparison {
     static func isSlightlyBehindWhileStreaming(_ situation: Situation, comparedTo peer: PeerStatus) -> Bool {
         let isUpstreamStillSending =
             isReplicatingFromRemote(situation)
-            || peer.response?.isReceivingWAL == true && !usesSynchronousReplication(situation)
+            || peer.response?.isReceivingWAL == true && !situation.usesSynchronousReplication
         guard isUpstreamStillSending, let position = peer.response?.position,
             situation.runningServer?.isStreaming == true,
             !situation.hasElapsed(lessThan: situation.settings.loopWait, since: situation.ruleState.leaderLockFreeSince)
@@ -303,14 +299,10 @@ enum RaceComparison {
             || situation.observation.lastClusterWithLeader?.leaderMember?.role == .standbyLeader
     }
 
-    private static func usesSynchronousReplication(_ situation: Situation) -> Bool {
-        situation.promotionEligibility.usesSynchronousReplication
-    }
-
     /// Whether the peer is the former leader, whose extra WAL has no synchronous commits (HA-099). A leader that has
     /// rebooted within `ttl` keeps its precedence, and with it the commits that did not wait for a standby.
     private static func isFormerSyncLeader(_ peer: PeerStatus, _ situation: Situation) -> Bool {
-        usesSynchronousReplication(situation) && peer.response?.isRecoveringAsLeader != true
+        situation.usesSynchronousReplication && peer.response?.isRecoveringAsLeader != true
             && situation.cluster?.sync.leader?.matches(peer.name) == true
     }
 

@@ -16,7 +16,7 @@ enum RaceUnderFailsafe {
             guard situation.promotionEligibility.isMissingFromFailsafeKey(situation.me) else { return nil }
             let wait = Decision.endCycle(.notInFailsafeMap, again: .seconds(1))
             guard LeaderRace.isManualFailoverToSelf(situation) else { return wait }
-            if situation.facts.peers == nil, !situation.otherMembers.isEmpty { return .fetch(.statusOfPeers) }
+            if let query = situation.pendingPeerQuery { return query }
             let responses = (situation.facts.peers ?? []).compactMap(\.response)
             return responses.contains { !$0.isInRecovery || $0.failsafePromiseRecipient != nil } ? wait : nil
         },

@@ -11,7 +11,8 @@ enum RebootedLeaderRule {
         """
         If the former leader has rebooted before its lock expired and is still in crash recovery, this member waits for \
         up to primary_start_timeout, because it might lack commits. A replica that does not accept connections yet waits \
-        for any former primary that is starting.
+        for any former primary that is starting. If every member in /sync was rebuilt, this member waits for any member \
+        that is starting.
         """
     ) { situation in
         guard situation.isLeaderLockFree,
@@ -28,14 +29,13 @@ enum RebootedLeaderRule {
         guard let member = situation.cluster?.member(peer.name) else { return false }
         // If the members in `/sync` were rebuilt, any other member might have the only copy of acknowledged commits.
         if member.state == .starting, situation.isSyncKeyVoid { return true }
-        let isStartingPrimary = member.state == .starting && [.primary, .demoted].contains(member.role)
         let leader = situation.observation.lastClusterWithLeader?.leaderMember
         if leader?.name == peer.name, leader?.conflictingInstance != nil {
-            return isStartingPrimary || member.conflictingInstance != nil
+            return member.state == .starting || member.conflictingInstance != nil
         }
         // Patroni never elects a replica that has no snapshot, so its former primary always wins, with all commits.
-        return situation.server.loginRefusal?.isAwaitingSnapshot == true && isStartingPrimary
-            && member.isEligibleForPromotion
+        return situation.server.loginRefusal?.isAwaitingSnapshot == true && member.state == .starting
+            && [.primary, .demoted].contains(member.role) && member.isEligibleForPromotion
     }
 
     /// Returns the new value of ``RuleState/recoveringAsLeaderSince``.

@@ -30,8 +30,7 @@ enum RequestedFailoverRace {
                 situation.failoverRequest?.isSwitchover == true,
                 RaceComparison.usesQuorum(situation)
             else { return nil }
-            if situation.facts.peers == nil, !situation.otherMembers.isEmpty { return .fetch(.statusOfPeers) }
-            return RaceComparison.waitDecisionIfTooFewVotes(situation)
+            return situation.pendingPeerQuery ?? RaceComparison.waitDecisionIfTooFewVotes(situation)
         },
         Rule(
             "candidate-is-behind",
@@ -41,10 +40,9 @@ enum RequestedFailoverRace {
             """
         ) { situation in
             guard isRequestDue(situation), situation.failoverRequest?.candidate == situation.me,
-                situation.failoverRequest?.isSwitchover == true,
-                let (own, recorded) = LeaderRace.timelineMismatch(situation), own != nil
+                situation.failoverRequest?.isSwitchover == true
             else { return nil }
-            return .endCycle(.olderTimeline(own: own, recorded: recorded), again: .seconds(1))
+            return situation.outdatedTimelineReason.map { .endCycle($0, again: .seconds(1)) }
         },
         Rule(
             "we-are-the-candidate",
@@ -83,9 +81,7 @@ enum RequestedFailoverRace {
             guard isRequestDue(situation), situation.failoverRequest?.leader == situation.me,
                 isStillWaitingForCandidate(situation)
             else { return nil }
-            guard let peers = situation.facts.peers else {
-                return situation.otherMembers.isEmpty ? nil : .fetch(.statusOfPeers)
-            }
+            guard let peers = situation.facts.peers else { return situation.pendingPeerQuery }
             let able = peers.first { peer in
                 peer.name != situation.failoverRequest?.candidate && situation.cluster?.member(peer.name) != nil
                     && situation.promotionObstacle(for: peer) == nil && canGetFinalWAL(peer, situation)

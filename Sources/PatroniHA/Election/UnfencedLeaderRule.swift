@@ -17,7 +17,7 @@ enum UnfencedLeaderRule {
             !LeaderRace.isManualFailoverToSelf(situation), let leader = situation.observation.unfencedLeader,
             leader.name != situation.me
         else { return nil }
-        if situation.facts.peers == nil, !situation.otherMembers.isEmpty { return .fetch(.statusOfPeers) }
+        if let query = situation.pendingPeerQuery { return query }
         if situation.facts.peers?.contains(where: { $0.name == leader.name && $0.response != nil }) == true {
             return nil
         }

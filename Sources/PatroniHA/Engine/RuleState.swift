@@ -29,7 +29,8 @@ package struct RuleState: Sendable, Hashable, Codable {
     /// The leader and timeline that this replica last streamed from.
     package var lastLeaderStreamedFrom: LeaderAndTimeline?
     package var cloneFailure: FailedAttempt?
-    /// When the leader lock was first seen to be free.
+    /// When the leader lock was first seen to be free. A rebuilt member counts from when its server runs, so that a long
+    /// rebuild does not use up the time for which the member waits for others.
     package var leaderLockFreeSince: Moment?
     /// The upstream that the replica was last configured with.
     package var configuredUpstream: FollowTarget?
@@ -229,6 +230,7 @@ extension RuleState {
     }
 
     private mutating func recordLeader(of cluster: Cluster, _ observation: Observation) {
+        if observation.isUnconfirmedClone == true, observation.server.running == nil { leaderLockFreeSince = nil }
         leaderLockFreeSince = cluster.isLeaderLockFree ? leaderLockFreeSince ?? observation.now : nil
         guard let leader = cluster.leader, leader.name != observation.me else { return }
         let seen = LeaderAndTimeline(leader: leader.name, timeline: cluster.timeline)

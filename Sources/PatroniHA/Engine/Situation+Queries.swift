@@ -10,7 +10,7 @@ extension Situation {
     package var server: ServerStatus { observation.server }
     package var runningServer: RunningServer? { observation.server.running }
     package var isPrimary: Bool { observation.server.isPrimary }
-    package var isEligibleForPromotion: Bool { observation.tags.isEligibleForPromotion }
+    package var isEligibleForPromotion: Bool { observation.tags.isEligibleForPromotion || isReturningLeader }
     /// Why the required watchdog is unusable, or nil. The value is always nil in maintenance mode, where no watchdog is
     /// required.
     package var watchdogProblem: String? { isPaused ? nil : observation.watchdogProblem }
@@ -29,15 +29,6 @@ extension Situation {
     package var systemIdentifier: SystemIdentifier? { controlData?.systemIdentifier }
     package var timeline: Timeline? { runningServer?.timeline ?? controlData?.timeline }
     package var ownLSN: LSN { runningServer?.position ?? .zero }
-
-    /// Whether this member's timeline has the same ID as the timeline recorded in the DCS, but was created by a
-    /// different promotion.
-    package var hasConflictingTimeline: Bool {
-        timeline != nil
-            && ruleState.conflictingHistoryRow(
-                in: cluster, me: me, ownHistoryRow: observation.lastTimelineSwitch)?
-                .timeline.next == timeline
-    }
 
     /// Whether PostgreSQL might accept writes. This is true for a primary that is running, starting or unresponsive.
     package var mayBeWritable: Bool {
@@ -71,16 +62,6 @@ extension Situation {
     /// Whether the leader lock has been free for less than `span`.
     func hasLeaderLockBeenFree(forLessThan span: Duration) -> Bool {
         ruleState.leaderLockFreeSince == nil || hasElapsed(lessThan: span, since: ruleState.leaderLockFreeSince)
-    }
-
-    /// Whether `pg_control` shows that this member has never reached the timeline recorded in the cluster's history.
-    package var isBehindRecordedTimeline: Bool {
-        guard !isLeaderInSyncKey, !isStandbyCluster, let recorded = cluster?.timeline,
-            let own = controlData?.newestTimeline
-        else {
-            return false
-        }
-        return own < recorded
     }
 
     /// Whether the running job will result in a primary.
@@ -155,10 +136,13 @@ extension Situation {
         moment.map { observation.now - $0 < span } ?? false
     }
 
+    /// The decision to query the other members, or nil if they have been queried in this cycle or there are none.
+    var pendingPeerQuery: Decision? { facts.peers == nil && !otherMembers.isEmpty ? .fetch(.statusOfPeers) : nil }
+
     /// Returns `decision` if another member could be promoted, and nil otherwise. If the other members have not been
     /// queried yet, returns a decision to query them.
     func decideIfFailoverIsPossible(_ decision: @autoclosure () -> Decision?) -> Decision? {
-        guard let peers = facts.peers else { return otherMembers.isEmpty ? nil : .fetch(.statusOfPeers) }
+        guard let peers = facts.peers else { return pendingPeerQuery }
         let hasCandidate = peers.contains {
             canBecomeNextLeader($0.name) && promotionEligibility.electionObstacle(for: $0) == nil
         }

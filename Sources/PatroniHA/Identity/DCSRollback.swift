@@ -139,16 +139,12 @@ package struct DCSRollbackDetector: Sendable, Hashable {
         if isSyncKeyDeleted(in: cluster, settings) { lastSeen.sync = .none }
         recordWrite(cluster.sync)
         recordWrite(cluster.successors)
+        discardFactsOfOtherDatabase(than: cluster.systemIdentifier)
         lastSeen.recordDatabase(in: cluster)
         lastSeen.recordUnfencedLeader(in: cluster, settings)
         lastSeen.configurationVersion = cluster.configuration?.version
         // The last readable plans are kept, so that the leader writes them again if an unreadable key is deleted.
         if cluster.unreadablePlanKey == nil { recordPlans(OperationPlans(cluster)) }
-        // Discard the rollback if the system identifier has changed. A new cluster with the same name, for example
-        // after `patronictl remove`, is unrelated to the former cluster.
-        if let identifier = lastSeen.systemIdentifier, identifier != rollback?.systemIdentifier ?? identifier {
-            (rollback, reconciledPlans) = (nil, nil)
-        }
         if cluster.leaderName != lastSeen.leader || leaderSince == nil {
             (lastSeen.leader, leaderSince) = (cluster.leaderName, now)
         }
@@ -165,6 +161,15 @@ package struct DCSRollbackDetector: Sendable, Hashable {
         // the backup would have expired within one `ttl`.
         let isRenewed = leaderSince.map { now - $0 > settings.ttl * 2 } ?? false
         if isRewritten || isAsBefore || isRenewed { self.rollback = nil }
+    }
+
+    /// Discards the facts about the former database if the cluster has a new system identifier, for example after
+    /// `patronictl remove` or an upgrade.
+    private mutating func discardFactsOfOtherDatabase(than identifier: SystemIdentifier?) {
+        guard let identifier, let known = rollback?.systemIdentifier ?? lastSeen.systemIdentifier, known != identifier
+        else { return }
+        if rollback != nil { (rollback, reconciledPlans) = (nil, nil) }
+        (lastSeen.newestTimeline, lastSeen.unfencedLeader) = (nil, nil)
     }
 
     /// Records the `/sync` state unless a newer version is already recorded. The check is needed because the response

@@ -86,7 +86,7 @@ enum RestoredDCSRules {
             """
         ) {
             now, _ in
-            now.facts.peers == nil && !now.otherMembers.isEmpty ? .fetch(.statusOfPeers) : nil
+            now.pendingPeerQuery
         },
         ruleAfterRollback(
             "former-lease",
@@ -189,8 +189,8 @@ enum RestoredDCSRules {
         restore or a major upgrade has replaced its data.
         """
     ) { situation in
-        guard LeaderRace.isManualFailoverToSelf(situation), !situation.otherMembers.isEmpty else { return nil }
-        return situation.facts.peers == nil ? .fetch(.statusOfPeers) : replacementReportedByPeerRule.decide(situation)
+        guard LeaderRace.isManualFailoverToSelf(situation) else { return nil }
+        return situation.pendingPeerQuery ?? replacementReportedByPeerRule.decide(situation)
     }
 
     private static func waitDecisionIfCommitsMightBeMissing(

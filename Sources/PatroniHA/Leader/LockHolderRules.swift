@@ -57,7 +57,7 @@ enum LockHolderRules {
                 """
             ) {
                 situation in
-                guard !situation.isEligibleForPromotion, !situation.isReturningLeader else { return nil }
+                guard !situation.isEligibleForPromotion else { return nil }
                 return situation.hasPerformed(.releaseLeaderLock)
                     ? .endCycle(.taggedNoFailover) : .act(.releaseLeaderLock, because: .taggedNoFailover)
             },
@@ -116,11 +116,8 @@ enum LockHolderRules {
                     situation.ruleState.ownTimeline == .promotionStarted
                     && situation.ruleState.hasLockWithoutProofOfElection != true
                 guard situation.failoverRequest?.candidate != situation.me, !isRepeated,
-                    let (own, recorded) = LeaderRace.timelineMismatch(situation), own != nil
-                else {
-                    return nil
-                }
-                let reason = Reason.olderTimeline(own: own, recorded: recorded)
+                    let reason = situation.outdatedTimelineReason
+                else { return nil }
                 return situation.hasPerformed(.releaseLeaderLock)
                     ? .endCycle(reason) : .act(.releaseLeaderLock, because: reason)
             },

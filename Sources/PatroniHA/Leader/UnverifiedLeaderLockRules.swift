@@ -37,7 +37,7 @@ enum UnverifiedLeaderLockRules {
                 the other members. Another member might have been the leader in the meantime.
                 """
             ) { situation in
-                situation.facts.peers == nil && !situation.otherMembers.isEmpty ? .fetch(.statusOfPeers) : nil
+                situation.pendingPeerQuery
             },
             Rule(
                 "not-eligible",

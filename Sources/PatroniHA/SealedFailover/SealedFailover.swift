@@ -249,8 +249,9 @@ enum SealedFailover {
             timeline or has diverged from it (HA-097).
             """
         ) { situation in
-            guard let (own, recorded) = LeaderRace.timelineMismatch(situation) else { return nil }
-            return .endCycle(.olderTimeline(own: own, recorded: recorded), again: .seconds(1))
+            (situation.outdatedTimelineReason ?? situation.unknownTimelineReason).map {
+                .endCycle($0, again: .seconds(1))
+            }
         },
     ]
 

@@ -9,10 +9,16 @@ struct StreamingMembers: Sendable, Hashable {
     private var members: [Member] = []
 
     mutating func update(_ input: SynchronousReplication.StepInput) {
+        // The previous agent process has left the names of members in `synchronous_standby_names`.
+        let isFirstStepOfRestartedAgent = members.isEmpty && input.sync.leader?.matches(input.me) == true
+        let inherited = isFirstStepOfRestartedAgent ? SynchronousNames(parsing: input.status.standbyNames)?.names : nil
         members = input.members + members.filter { known in !input.members.contains { $0.name.matches(known.name) } }
-        // If the key expired before this agent started, the retained slot shows that the client is a member.
+        // If the key expired before this agent started, that setting or a retained slot shows that the client is a member.
         for stream in input.status.streams where !members.contains(where: { $0.name.matches(stream.name) }) {
-            if input.retainedSlots.contains(stream.name.slotName) { members.append(Member(name: stream.name)) }
+            let wasAwaited = stream.replayed != nil && inherited?.contains { $0.matches(stream.name) } == true
+            if wasAwaited || input.retainedSlots.contains(stream.name.slotName) {
+                members.append(Member(name: stream.name))
+            }
         }
     }
 

@@ -61,7 +61,15 @@ struct CloneMarker: Sendable, Hashable {
     /// Whether a reboot has interrupted a clone. Any of its files might then be incomplete.
     static func isFromEarlierBoot(_ data: FilePath) -> Bool {
         guard let recorded = read(data)?.bootID, let current = BootID.current else { return false }
-        return recorded != current
+        return recorded != current && !isReplacedSinceBoot(data)
+    }
+
+    /// Whether an operator has restored the directory in this boot. A clone by the agent would have written the marker too.
+    private static func isReplacedSinceBoot(_ data: FilePath) -> Bool {
+        guard let boot = ProcessTable.bootTime, let marked = FileReading.modificationTime(path(data)),
+            let written = FileReading.modificationTime(data.appending("global"))
+        else { return false }
+        return marked < boot && boot < written
     }
 
     /// Flushes the files of a clone that has finished after its agent had exited, and removes its marker.

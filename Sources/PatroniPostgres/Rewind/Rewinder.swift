@@ -92,11 +92,12 @@ final class Rewinder {
             return LocalWALEnd(running).map { ($0, isStopped: false) }
         }
         // The control file of such a replica can be behind the WAL that it has replayed.
-        if let postmaster = tracker.runningPostmaster,
-            let waiting = await snapshotWait.observe(postmaster, by: time.now + .seconds(5)),
-            let timeline = waiting.timeline
-        {
-            return (.standby(timeline, replayed: waiting.position), isStopped: false)
+        if let postmaster = tracker.runningPostmaster {
+            let deadline = time.now + .seconds(5)
+            if let waiting = await snapshotWait.observe(postmaster, by: deadline), let timeline = waiting.timeline {
+                return (.standby(timeline, replayed: waiting.position), isStopped: false)
+            }
+            guard time.now < deadline else { return nil }
         }
         guard let control = try? await instance.controlDataReader.read(by: time.now + .seconds(2)) else { return nil }
         if let position = LocalWALEnd(control) { return (position, isStopped: !tracker.isRunning) }
