@@ -13,21 +13,20 @@ let languageSettings: [SwiftSetting] = [
 ]
 
 // A package cannot set the flags of its dependencies, and the tests spend much of their time in swift-system and NIO.
-// So CI passes -O to every module. The modules that cost more to optimize than they save override it here.
-let isCIBuild = Context.environment["PATRONI_CI_BUILD"] != nil
-let settings = languageSettings + (isCIBuild ? [.unsafeFlags(["-Xfrontend", "-Onone"])] : [])
+// So scripts/build passes -O to every module. The modules that cost more to optimize than they save override it here.
+let isOptimizedDebugBuild = Context.environment["PATRONI_OPTIMIZED_DEBUG_BUILD"] != nil
+let settings = languageSettings + (isOptimizedDebugBuild ? [.unsafeFlags(["-Xfrontend", "-Onone"])] : [])
 
 // `make release` says which commit it builds; a build that isn't told does without.
 let build = Context.environment["PATRONI_BUILD"].map { [CSetting.define("PATRONI_BUILD", to: "\"\($0)\"")] }
-
-// `make unit` builds only the pure modules and their tests.
-let isUnitBuild = Context.environment["PATRONI_UNIT_BUILD"] != nil
 
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let argumentParser = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 let subprocess = Target.Dependency.product(name: "Subprocess", package: "swift-subprocess")
 let systemPackage = Target.Dependency.product(name: "SystemPackage", package: "swift-system")
 let http: [Target.Dependency] = [
+    // Only NIO imports it. SwiftPM warns about the pinned version of a package that no target names.
+    .product(name: "Atomics", package: "swift-atomics"),
     .product(name: "NIOCore", package: "swift-nio"),
     .product(name: "NIOPosix", package: "swift-nio"),
     .product(name: "NIOHTTP1", package: "swift-nio"),
@@ -45,9 +44,9 @@ func optimizedModule(_ name: String, _ dependencies: [Target.Dependency] = []) -
     return .target(name: name, dependencies: dependencies, swiftSettings: languageSettings + [flags])
 }
 
-/// A large module that the simulator needs. CI optimizes it, and so needs no separate build of the simulator.
+/// A large module that the simulator needs. scripts/build optimizes it, so the simulator needs no build of its own.
 func simulatedModule(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
-    isCIBuild ? optimizedModule(name, dependencies) : module(name, dependencies)
+    isOptimizedDebugBuild ? optimizedModule(name, dependencies) : module(name, dependencies)
 }
 
 func executable(_ name: String, _ modules: Target.Dependency...) -> Target {
@@ -83,13 +82,16 @@ let package = Package(
             "PatroniControl",
             [
                 "PatroniMembers", "PatroniDCS", "PatroniPorts", "PatroniConfiguration", "PatroniPostgres",
-                "PatroniWALRecovery", "PatroniBackup",
+                "PatroniWALRecovery", "PatroniBackup", "PatroniAssessment",
                 argumentParser, logging,
             ]),
         module("PatroniHelpers", ["PatroniHTTP", "PatroniPostgres", "PatroniConfiguration", argumentParser, logging]),
         module(
             "PatroniProvisioning",
-            ["PatroniMembers", "PatroniDCS", "PatroniPostgres", "PatroniBackup", argumentParser, logging]),
+            [
+                "PatroniMembers", "PatroniDCS", "PatroniPostgres", "PatroniBackup", "PatroniAssessment", argumentParser,
+                logging,
+            ]),
         module(
             "PatroniAgent",
             [
@@ -100,7 +102,7 @@ let package = Package(
             "PatroniBackup",
             ["PatroniPostgres", "PatroniMembers", "PatroniMajorUpgrade", "PatroniWALRecovery", logging, systemPackage]),
         module(
-            "PatroniAPI", ["PatroniHTTP", "PatroniPorts", "PatroniConfiguration", logging],
+            "PatroniAPI", ["PatroniHTTP", "PatroniPorts", "PatroniAssessment", "PatroniConfiguration", logging],
             [.embedInCode("Dashboard/dashboard.html")]),
         module("PatroniMembers", ["PatroniHTTP", "PatroniPorts", "PatroniConfiguration", logging]),
         module("PatroniDCS", ["PatroniHTTP", "PatroniDCSCore", "PatroniConfiguration", "CSQLite", logging]),
@@ -118,9 +120,8 @@ let package = Package(
         optimizedModule("PatroniPlatform", ["PatroniClusterModel", "CPlatform", "CFencer", logging, systemPackage]),
         simulatedModule("PatroniPorts", ["PatroniConfiguration", "PatroniDiagnostics"]),
         optimizedModule("PatroniWAL", ["PatroniClusterModel"]),
-        // It is rebuilt after every change to a rule, which must be quick for `make unit`.
-        isUnitBuild
-            ? module("PatroniDiagnostics", ["PatroniHA"]) : optimizedModule("PatroniDiagnostics", ["PatroniHA"]),
+        module("PatroniAssessment", ["PatroniDiagnostics"]),
+        simulatedModule("PatroniDiagnostics", ["PatroniHA"]),
         simulatedModule("PatroniHA", ["PatroniClusterModel"]),
         optimizedModule("PatroniClusterModel", ["PatroniSupport"]),
         optimizedModule("PatroniSupport"),
@@ -143,7 +144,7 @@ let package = Package(
                 "PatroniSupport",
             ],
             exclude: ["Recordings"], swiftSettings: settings),
-        tests("PatroniCoreTests", ["PatroniSupport", "PatroniClusterModel", "PatroniHA", "PatroniDiagnostics"]),
+        tests("PatroniCoreTests", ["PatroniSupport", "PatroniClusterModel", "PatroniHA", "PatroniAssessment"]),
         tests("PatroniPlatformTests", ["PatroniPlatform"]),
         tests("PatroniConfigurationTests", ["PatroniConfiguration"]),
         tests("PatroniDCSTests", ["PatroniSimulation", "PatroniDCS", "KubernetesTestServer"]),
@@ -167,14 +168,19 @@ let package = Package(
         tests(
             "CompatibilityTests",
             ["patroni", "patronictl", "PatroniProvisioning", "PatroniWALRecovery", "PatroniMajorUpgrade"]),
-        tests("TidyTests", ["PatroniDiagnostics", "PatroniConfiguration"]),
+        tests("TidyTests", ["PatroniDiagnostics", "PatroniConfiguration", "patroni", "patronictl"]),
     ]
 )
 
-if isUnitBuild {
-    let names = [
-        "PatroniSupport", "PatroniClusterModel", "PatroniHA", "PatroniDiagnostics", "TestSupport", "PatroniCoreTests",
-    ]
-    package.targets.removeAll { !names.contains($0.name) }
+// SwiftPM links all tests into one program. `make unit` reduces the package to one test target and its dependencies.
+if let root = Context.environment["PATRONI_TEST_MODULE"] {
+    var (needed, pending) = (Set<String>(), [root])
+    while let name = pending.popLast() {
+        guard needed.insert(name).inserted, let target = package.targets.first(where: { $0.name == name }) else {
+            continue
+        }
+        for case .byNameItem(let dependency, _) in target.dependencies { pending.append(dependency) }
+    }
+    package.targets.removeAll { !needed.contains($0.name) }
     package.products = []
 }

@@ -1,6 +1,7 @@
 // Handles the read-only REST API requests: health checks and the status of the member and the cluster.
 
 import Logging
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniDiagnostics

@@ -1,6 +1,7 @@
 // Starts, reconfigures and stops the REST API for the agent.
 
 import Logging
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniDiagnostics

@@ -1,6 +1,7 @@
 // The patroni-care service: renews this node's certificates, maintains its etcd member, and reports on both.
 
 import Logging
+import PatroniAssessment
 import PatroniDiagnostics
 import PatroniPlatform
 import PatroniSupport

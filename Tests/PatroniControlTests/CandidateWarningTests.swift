@@ -1,6 +1,7 @@
 // Commands warn of what they would interrupt or lose: a failover slot, the virtual IP, or a running backup.
 
 import Logging
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniHTTP

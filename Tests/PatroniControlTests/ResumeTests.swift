@@ -2,6 +2,7 @@
 
 import Glibc
 import Logging
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniDCS

@@ -1,6 +1,7 @@
 // What `patronictl top` shows: states of a cluster on screens of several sizes, as text.
 
 import ArgumentParser
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniSupport

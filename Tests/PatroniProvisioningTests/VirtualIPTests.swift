@@ -1,6 +1,7 @@
 // The settings, the network checks, the deadlines and the certificate of the virtual IP. `scripts/test-machines vip`
 // tests the service on real nodes.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniDiagnostics

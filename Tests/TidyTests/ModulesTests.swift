@@ -14,7 +14,7 @@ import Testing
         ["PatroniPorts"],
         // The loop and the simulator know nothing of HTTP and of libpq.
         ["PatroniLoop", "PatroniDCSCore", "PatroniPostgres"],
-        ["PatroniHTTP", "PatroniSimulation", "PatroniWALRecovery"],
+        ["PatroniAssessment", "PatroniHTTP", "PatroniSimulation", "PatroniWALRecovery"],
         ["PatroniDCS", "PatroniAPI", "PatroniMembers", "PatroniMajorUpgrade"],
         ["PatroniBackup"],
         ["PatroniAgent", "PatroniControl", "PatroniHelpers", "PatroniProvisioning"],
@@ -22,7 +22,9 @@ import Testing
     ]
 
     /// The modules without I/O, clock or library. They import only each other.
-    static let pure: Set = ["PatroniSupport", "PatroniClusterModel", "PatroniHA", "PatroniDiagnostics"]
+    static let pure: Set = [
+        "PatroniSupport", "PatroniClusterModel", "PatroniHA", "PatroniDiagnostics", "PatroniAssessment",
+    ]
 
     /// The libraries that every module is allowed to import, except the pure ones.
     static let everywhere: Set = ["Glibc", "Synchronization", "FoundationEssentials", "Logging", "SystemPackage"]

@@ -1,5 +1,6 @@
 // `GET /dashboard`: the page, and the events that keep it up to date.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniHTTP

@@ -1,5 +1,6 @@
 // Polls the other members for the dashboard.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniPlatform

@@ -1,5 +1,6 @@
 // Converts a snapshot of the cluster state into the dashboard's fields.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniDiagnostics

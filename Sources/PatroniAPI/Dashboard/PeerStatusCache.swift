@@ -1,5 +1,6 @@
 // Caches the other members' responses while the dashboard has viewers.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniSupport

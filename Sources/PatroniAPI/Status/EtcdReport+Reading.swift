@@ -1,5 +1,6 @@
 // Reads the etcd status that this node's patroni-care service has recorded.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniPlatform

@@ -1,5 +1,6 @@
 // The metrics of the virtual IP on this node.
 
+import PatroniAssessment
 import PatroniDiagnostics
 import PatroniPorts
 

@@ -1,5 +1,6 @@
 // Assesses the whole cluster for `GET /problems`, the metrics and the notifications.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniPlatform

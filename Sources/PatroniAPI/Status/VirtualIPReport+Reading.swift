@@ -1,5 +1,6 @@
 // Reads the state of the virtual IP on this node.
 
+import PatroniAssessment
 import PatroniConfiguration
 import PatroniDiagnostics
 import PatroniPlatform

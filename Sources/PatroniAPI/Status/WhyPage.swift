@@ -1,5 +1,6 @@
 // `GET /why`: this member's recent state changes and their reasons. Patroni has no such endpoint.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniHA

@@ -1,6 +1,7 @@
 // Reports which member holds the virtual IP, and any conflict.
 
 import PatroniAPI
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniDiagnostics

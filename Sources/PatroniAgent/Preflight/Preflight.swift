@@ -2,6 +2,7 @@
 
 import Logging
 import PatroniAPI
+import PatroniAssessment
 import PatroniConfiguration
 import PatroniDiagnostics
 import PatroniPlatform

@@ -2,6 +2,7 @@
 
 import Logging
 import PatroniAPI
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniPlatform

@@ -1,5 +1,6 @@
 // Checks whether `patronictl resume` could cause split-brain when the leader is missing or unreachable.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniPlatform

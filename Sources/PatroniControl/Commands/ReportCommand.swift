@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import Glibc
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniDiagnostics

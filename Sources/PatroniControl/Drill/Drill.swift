@@ -1,5 +1,6 @@
 // Runs one drill: starts a writing client, triggers the event, and measures downtime and data loss.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniHTTP

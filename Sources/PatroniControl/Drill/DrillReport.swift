@@ -1,5 +1,6 @@
 // The measurements of a drill, compared with the `what-if` forecast.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniSupport

@@ -1,6 +1,7 @@
 // Implements `what-if apply FILE`, which shows the settings that would change, their immediate effects, and the
 // downtime and data loss that the next failure would cause.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniDiagnostics

@@ -1,5 +1,6 @@
 // Builds a ``LiveCluster`` by reading the DCS and querying every member.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniHTTP

@@ -2,6 +2,7 @@
 // alerts, it exits with 0 for yes, 1 for no and 3 for unknown. Patroni has no such command.
 
 import ArgumentParser
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniDiagnostics

@@ -1,5 +1,6 @@
 // Parses the arguments of `what-if`.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 

@@ -2,6 +2,7 @@
 // such command.
 
 import ArgumentParser
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniDiagnostics

@@ -1,5 +1,6 @@
 // The facts about one member that a rolling restart depends on.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniPostgres

@@ -1,5 +1,6 @@
 // Collects the cluster's recent events, with their reasons from the members' flight records.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniSupport

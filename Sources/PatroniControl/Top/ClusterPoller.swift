@@ -1,5 +1,6 @@
 // Polls the state of a cluster by reading the DCS and then querying every member.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniDiagnostics

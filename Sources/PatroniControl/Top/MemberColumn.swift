@@ -1,5 +1,6 @@
 // The columns of the member table in `top`, and which ones are dropped on a narrow screen.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 

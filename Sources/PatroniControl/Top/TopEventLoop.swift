@@ -3,6 +3,7 @@
 
 import ArgumentParser
 import Logging
+import PatroniAssessment
 import PatroniDiagnostics
 import PatroniPlatform
 import PatroniSupport

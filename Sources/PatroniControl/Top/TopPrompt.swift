@@ -1,5 +1,6 @@
 // The actions that `top` offers. Each choice explains its effect before it runs a patronictl command.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 

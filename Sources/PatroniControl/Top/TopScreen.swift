@@ -1,6 +1,7 @@
 // Renders the `top` screen as lines of text. The result depends only on the cluster state, the time and the screen
 // size.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniSupport

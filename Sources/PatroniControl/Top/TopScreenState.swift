@@ -1,6 +1,7 @@
 // The state of the `top` screen and its key handling. A key press only returns an effect, which ``TopEventLoop`` then
 // performs.
 
+import PatroniAssessment
 import PatroniDiagnostics
 
 enum TopKey: Sendable, Hashable {

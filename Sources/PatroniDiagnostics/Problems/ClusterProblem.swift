@@ -24,7 +24,7 @@ package struct ClusterProblem: Sendable, Hashable {
     }
 
     /// Creates a problem from a text whose first sentence is the evidence, and whose rest is the advice.
-    init(_ code: ProblemCode, on member: MemberName? = nil, text: String) {
+    package init(_ code: ProblemCode, on member: MemberName? = nil, text: String) {
         let gap = text.firstRange(of: ". ")
         self.init(
             code, on: member, message: gap.map { String(text[...$0.lowerBound]) } ?? text,
@@ -32,7 +32,7 @@ package struct ClusterProblem: Sendable, Hashable {
     }
 
     /// `state` is a predicate from `slot_problems`, which can be followed by a remedy.
-    init(slot: String, on member: MemberName, state: String, isLeader: Bool) {
+    package init(slot: String, on member: MemberName, state: String, isLeader: Bool) {
         self.init(.slotUnusable, on: member, text: "Replication slot \"\(slot)\" on \(member) \(state)".withFullStop)
         guard advice.isEmpty else { return }
         advice =
@@ -58,4 +58,9 @@ package struct ClusterProblem: Sendable, Hashable {
             ProblemCode(rawValue: code) ?? .other, on: json["member"]?.string.map { MemberName($0) },
             message: evidence, advice: json["remedy"]?.string ?? "")
     }
+}
+
+extension String {
+    /// The text with a full stop at the end. A quoted message might already have one.
+    package var withFullStop: String { hasSuffix(".") || hasSuffix("?") ? self : self + "." }
 }

@@ -151,5 +151,7 @@ extension ProblemCode {
 }
 
 extension ProblemCode {
-    var isWriteFailureOfRunningPrimary: Bool { [.connectionsRefused, .readOnly, .commitsBlocked].contains(self) }
+    package var isWriteFailureOfRunningPrimary: Bool {
+        [.connectionsRefused, .readOnly, .commitsBlocked].contains(self)
+    }
 }

@@ -17,7 +17,7 @@ package struct VolumeReport: Sendable, Hashable {
     /// From this percentage, every volume is reported.
     package static let unconditionalPercentage = 90
 
-    static let generalAdvice = "Find out with \"du\" what uses the space, or enlarge the volume."
+    package static let generalAdvice = "Find out with \"du\" what uses the space, or enlarge the volume."
 
     package var json: JSON {
         [

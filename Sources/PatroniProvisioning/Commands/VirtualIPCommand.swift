@@ -1,6 +1,7 @@
 // `patroni vip`, the entry point of the patroni-vip service, and the `--vip` option of `patroni init`.
 
 import ArgumentParser
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniDiagnostics

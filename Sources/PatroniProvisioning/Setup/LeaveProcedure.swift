@@ -1,5 +1,6 @@
 // `patroni leave`: takes this node out of its cluster and out of etcd. The PostgreSQL data is kept.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniDCSCore

@@ -2,6 +2,7 @@
 
 import Glibc
 import Logging
+import PatroniAssessment
 import PatroniConfiguration
 import PatroniDiagnostics
 import PatroniPlatform

@@ -4,6 +4,7 @@ import PatroniClusterModel
 import PatroniSupport
 import Testing
 
+@testable import PatroniAssessment
 @testable import PatroniDiagnostics
 
 @Suite("Backup status") struct BackupStatusTests {

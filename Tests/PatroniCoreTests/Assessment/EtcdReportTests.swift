@@ -1,5 +1,6 @@
 // How the cluster's own etcd stands in the headline, beside PostgreSQL.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniSupport

@@ -1,6 +1,7 @@
 // The headline in sixty situations. `make docs` writes them to docs/dev/status-messages.md for review.
 
 import Glibc
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniHA

@@ -1,5 +1,6 @@
 // The notifications that result from a sequence of cluster states.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniSupport

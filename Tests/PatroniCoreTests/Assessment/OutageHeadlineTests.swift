@@ -1,5 +1,6 @@
 // The causes that the headline lists for a cluster without a leader.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniHA

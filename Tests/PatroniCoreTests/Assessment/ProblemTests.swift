@@ -1,6 +1,7 @@
 // The catalogue of problems, and its presentation in the headline, `ready` and the notifications.
 
 import Glibc
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniSupport

@@ -1,5 +1,6 @@
 // The situations that docs/dev/status-messages.md lists with their status messages.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniHA

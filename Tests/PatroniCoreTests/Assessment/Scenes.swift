@@ -1,5 +1,6 @@
 // Situations of a cluster of three, each as one change to a healthy one: what the headline is tried on.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniSupport

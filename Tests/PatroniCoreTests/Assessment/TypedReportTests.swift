@@ -2,6 +2,7 @@
 
 import Testing
 
+@testable import PatroniAssessment
 @testable import PatroniClusterModel
 @testable import PatroniDiagnostics
 @testable import PatroniHA

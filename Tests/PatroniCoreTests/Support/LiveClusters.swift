@@ -1,5 +1,6 @@
 // Live clusters for questions about the future: alpha leads, beta and gamma stream, and all of them answer.
 
+@testable import PatroniAssessment
 @testable import PatroniClusterModel
 @testable import PatroniDiagnostics
 @testable import PatroniSupport

@@ -1,6 +1,7 @@
 // The input of a health assessment: the cluster's keys in the DCS and the status that each member reports.
 
 import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniSupport
 
 /// The state of a cluster as collected by an observer, which is `patronictl` or the agent that serves the dashboard.

@@ -2,6 +2,7 @@
 // what to do.
 
 import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniHA
 import PatroniSupport
 

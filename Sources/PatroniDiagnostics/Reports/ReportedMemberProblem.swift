@@ -47,11 +47,13 @@ package struct ReportedMemberProblem: Sendable, Hashable {
 
     /// The most specific description of the problem: the quoted PostgreSQL error, otherwise the reason for not
     /// streaming, otherwise the whole text.
-    var mostSpecificMessage: String { quotedPostgresError ?? reasonNotStreaming ?? text }
+    package var mostSpecificMessage: String { quotedPostgresError ?? reasonNotStreaming ?? text }
 
     /// Whether to advise reinitializing the member when ``mostSpecificMessage`` is shown. It is false if that message
     /// is a PostgreSQL error with another remedy, such as a failed pg_rewind login.
-    var specificMessageRequiresReinit: Bool { needsReinit && (reasonNotStreaming != nil || quotedPostgresError == nil) }
+    package var specificMessageRequiresReinit: Bool {
+        needsReinit && (reasonNotStreaming != nil || quotedPostgresError == nil)
+    }
 
     private var quotedPostgresError: String? {
         text.firstRange(of: "FATAL:").map { String(text[$0.upperBound...].drop { $0 == " " }) }

@@ -1,6 +1,7 @@
 // Turns changes in the list of problems into notifications.
 
 import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniSupport
 
 /// Only the leader sends notifications, but every member runs a monitor, so that a new leader neither repeats its

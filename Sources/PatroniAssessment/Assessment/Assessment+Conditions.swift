@@ -2,6 +2,7 @@
 // that keeps failing.
 
 import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniSupport
 
 extension Assessment {

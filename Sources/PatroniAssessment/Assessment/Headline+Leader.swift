@@ -2,6 +2,7 @@
 // writes at risk.
 
 import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniSupport
 
 extension Assessment {

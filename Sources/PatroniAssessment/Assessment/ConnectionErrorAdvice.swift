@@ -1,6 +1,7 @@
 // Advice for a connection that PostgreSQL rejected, selected by the error message.
 
 import PatroniClusterModel
+import PatroniDiagnostics
 
 enum ConnectionErrorAdvice {
     /// Returns advice for an error that affects all clients, or nil if the message is not recognized.

@@ -1,6 +1,7 @@
 // Reports the logical failover slots that a promotion would lose.
 
 import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniSupport
 
 extension Assessment {

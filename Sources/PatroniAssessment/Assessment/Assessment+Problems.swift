@@ -1,6 +1,7 @@
 // The list of a cluster's problems, which every command, page, metric and notification presents.
 
 import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniSupport
 
 extension Assessment {

@@ -174,11 +174,3 @@ package struct VirtualIPSummary: Sendable, Hashable {
         }
     }
 }
-
-extension Assessment {
-    package var virtualIPSummary: VirtualIPSummary {
-        let responses = facts.responses.filter { $0.value.statusPage != nil && $0.value.whyResponse != nil }
-        return VirtualIPSummary(
-            reports: responses.mapValues { VirtualIPReport($0.whyResponse?["virtual_ip"]) }, cluster: facts.cluster)
-    }
-}

@@ -2,6 +2,7 @@
 // it. `patronictl top`, `why` and `ready`, the dashboard and the notifications all use this evaluation.
 
 import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniSupport
 
 package struct Assessment: Sendable {
@@ -360,11 +361,6 @@ extension Assessment {
     func age(of time: WallTime, at name: MemberName) -> Duration {
         facts.observedAt + (facts.responses[name]?.clockAhead ?? .zero) - time
     }
-}
-
-extension String {
-    /// The text with a full stop at the end. A quoted message might already have one.
-    package var withFullStop: String { hasSuffix(".") || hasSuffix("?") ? self : self + "." }
 }
 
 extension ClusterOverview.PositionWithLag {

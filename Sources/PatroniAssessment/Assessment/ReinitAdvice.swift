@@ -2,6 +2,7 @@
 // last resort.
 
 import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniSupport
 
 extension ReinitAdvice {

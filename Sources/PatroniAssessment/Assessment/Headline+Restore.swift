@@ -1,6 +1,7 @@
 // The headlines during a restore of the cluster.
 
 import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniSupport
 
 extension Assessment {

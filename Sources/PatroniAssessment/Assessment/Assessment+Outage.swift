@@ -2,6 +2,7 @@
 // and a full volume.
 
 import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniSupport
 
 extension Assessment {

@@ -1,6 +1,7 @@
 // Checks whether the cluster can tolerate the failure of any single member or site within acceptable downtime and data loss.
 
 import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniHA
 import PatroniSupport
 
