@@ -4,34 +4,31 @@ import Testing
 
 @Suite("Integration", .serialized, .timeLimit(.minutes(20))) enum IntegrationTests {}
 
-/// A cluster that scenarios without failures share; each begins by making it healthy.
+/// A cluster that scenarios share. Each receives it healthy, and fails if the cluster does not become healthy again.
 actor SharedCluster {
     static let etcd = SharedCluster(.etcd3)
     static let embedded = SharedCluster(.embedded)
 
     nonisolated let store: StoreKind
-    private var cluster: TestCluster?
+    private var idle: TestCluster?
 
     private init(_ store: StoreKind) { self.store = store }
 
-    private func healthy() async throws -> TestCluster {
-        if let cluster {
-            do {
-                try await cluster.becomeHealthy()
-                return cluster
-            } catch {
-                // An earlier test left the cluster broken and has reported that; this test gets a new one.
-                print("---- a new cluster is made: \(error)")
-                self.cluster = nil
-                try await Janitor.release(cluster.folder)
-            }
-        }
-        let made = try await TestCluster.start(store)
-        cluster = made
-        return made
+    private func take() async throws -> TestCluster {
+        defer { idle = nil }
+        if let idle { return idle }
+        return try await TestCluster.start(store)
     }
 
+    private func keep(_ cluster: TestCluster) { idle = cluster }
+
     nonisolated func run(_ body: (TestCluster) async throws -> Void) async throws {
-        try await healthy().run(body)
+        let cluster = try await take()
+        try await cluster.runOrRelease { _ in
+            try await cluster.becomeHealthy()
+            try await body(cluster)
+            try await cluster.becomeHealthy()
+        }
+        await keep(cluster)
     }
 }

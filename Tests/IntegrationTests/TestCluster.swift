@@ -190,8 +190,16 @@ final class TestCluster: Sendable {
         _ body: (TestCluster) async throws -> Void
     ) async throws {
         let cluster = try await start(store, members: members, options: options)
-        try await cluster.run(body)
+        try await cluster.runOrRelease(body)
         try await Janitor.release(cluster.folder)
+    }
+
+    /// Runs a test on this cluster, and stops the cluster if the test throws.
+    func runOrRelease(_ body: (TestCluster) async throws -> Void) async throws {
+        do { try await run(body) } catch {
+            try await Janitor.release(folder)
+            throw error
+        }
     }
 
     /// Runs a test on this cluster; on failure the ends of the agents' logs are printed.

@@ -10,8 +10,7 @@ extension IntegrationTests {
     @Suite("Edges: headlines of real clusters", .serialized, .edge) struct EdgeHeadlines {
         @Test(arguments: RealSituation.chosen)
         func `top, ready, why, the page and a client agree`(_ situation: RealSituation) async throws {
-            let stage = try await Stages.shared.healthy()
-            try await stage.cluster.run { _ in try await stage.play(situation) }
+            try await Stages.shared.play(situation)
         }
 
         @Test func `a standby cluster's headlines`() async throws {

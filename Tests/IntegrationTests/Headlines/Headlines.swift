@@ -2,26 +2,26 @@
 
 import Testing
 
-/// The cluster that the situations share. One that does not recover is replaced.
+/// The cluster that the situations share. A situation fails if the cluster does not recover from it.
 actor Stages {
     static let shared = Stages()
-    private var stage: Stage?
+    private var idle: Stage?
 
-    func healthy() async throws -> Stage {
-        if let stage {
-            do {
-                try await stage.tidyUp()
-                return stage
-            } catch {
-                print("---- a new cluster is made: \(error)")
-                await stage.cluster.tell(of: error)
-                self.stage = nil
-                try await Janitor.release(stage.cluster.folder)
-            }
+    private func take() async throws -> Stage {
+        defer { idle = nil }
+        if let idle { return idle }
+        return try await Stage.make()
+    }
+
+    private func keep(_ stage: Stage) { idle = stage }
+
+    nonisolated func play(_ situation: RealSituation) async throws {
+        let stage = try await take()
+        try await stage.cluster.runOrRelease { _ in
+            try await stage.play(situation)
+            try await stage.tidyUp()
         }
-        let made = try await Stage.make()
-        stage = made
-        return made
+        await keep(stage)
     }
 }
 
@@ -38,8 +38,7 @@ extension IntegrationTests {
 
         @Test(arguments: RealSituation.quick)
         func `top, ready, why, the page and a client agree`(_ situation: RealSituation) async throws {
-            let stage = try await Stages.shared.healthy()
-            try await stage.cluster.run { _ in try await stage.play(situation) }
+            try await Stages.shared.play(situation)
         }
     }
 }
