@@ -2,22 +2,18 @@
 # The tests mostly wait for servers, so scripts/side-by-side runs them in several processes, each of which runs one test at a time.
 # It keeps their output in .build/test-logs.
 
-SWIFT ?= swift
-# Only editors need the index store. Every build must use the same flags, because a change recompiles everything.
-SWIFT_BUILD = $(SWIFT) build --disable-index-store $(BUILD_FLAGS)
-# Because of Tests/XCTMain.swift, SwiftPM would run no test and succeed without these flags.
-TEST = $(SWIFT) test --skip-build --disable-xctest --enable-swift-testing
+export SWIFT ?= swift
+export BUILD_FLAGS
+# Runs the tests of a build one at a time. It fails if no test matches.
+TEST_PROGRAM = debug/patroniPackageTests.xctest --testing-library swift-testing --no-parallel
+TEST = .build/$(TEST_PROGRAM)
 RUN_TESTS = scripts/check-leftovers scripts/side-by-side
 SOURCES = Package.swift Sources Tests
-# The integration tests are split into processes with similar durations.
-ROW = IntegrationTests/(BadInput|BadObjects|BesideRealPatroni|InKubernetes|InThePod|WhenTheAPIServerFails)
-SHORT_ROW = IntegrationTests/(AcrossSites|BackupsAcross|ChangingOver|MissedUpstream|QuorumCluster|RebuildFrom|RestoreUnder|RollingRestart|SwitchoverTo|WhenThings)
-# These suites from several modules mostly wait for timeouts or for recovery.
-WAITING_ROW = StoreContractLeaderTests|IsolatedRecoveryTests|ProblemsOfARealCluster|WhenTheStoreIsGone
-CLUSTERS = '--filter $(ROW)' '--filter $(SHORT_ROW)' '--filter IntegrationTests --skip $(ROW) --skip $(SHORT_ROW) --skip $(WAITING_ROW)'
 STATIC = -c release --static-swift-stdlib --scratch-path .build-release -Xlinker -s
 
-.PHONY: help charts image build build-tests release release-check package dist dist-arm64 test-dist test-package test-machines test test-lab test-soak test-restores soak unit tidy only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate simulate-regressions simulate-modes unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
+include Tests/tiers.mk
+
+.PHONY: test-all test-extended test-servers help charts image build build-tests release release-check package dist dist-arm64 test-dist test-package test-machines test test-lab test-soak test-restores soak unit tidy only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate simulate-regressions simulate-modes unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-22s%s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -26,8 +22,9 @@ install-dependencies: ## install the missing Debian packages (needs root or sudo
 	@scripts/install-dependencies
 
 build: ## debug build of patroni and patronictl
-	$(SWIFT_BUILD) --product patroni
-	$(SWIFT_BUILD) --product patronictl
+	scripts/build --product patroni
+	scripts/build --product patronictl
+	@scripts/kept-build --save
 
 # The project's modules are always recompiled. After a change to a stored property, an incremental optimized build can link object
 # files with different layouts. Removing the build plan makes SwiftPM create the directories again.
@@ -38,6 +35,7 @@ release: ## build the static, stripped executable in dist/, as patroni and patro
 	mkdir -p dist
 	cp .build-release/release/patroni dist/
 	ln -f dist/patroni dist/patronictl
+	scripts/notices dist/patroni dist/copyright
 	@ls -l dist
 
 package: install-dependencies release ## build a Debian package for this distribution, in dist/
@@ -73,21 +71,26 @@ test-machines: release ## test init, join, leave and node failures on clean Debi
 	scripts/test-machines
 
 build-tests: ## debug build of everything
-	$(SWIFT_BUILD) --build-tests
+	scripts/build --build-tests
+	@scripts/kept-build --save
 
 # All test processes and the soak test share one installation of Patroni.
-test soak: export PATRONI_TEST_VENV ?= /var/tmp/python-patroni
+test test-extended test-servers integration only soak: export PATRONI_TEST_VENV ?= /var/tmp/python-patroni
 
-# The tests of patronictl do not share a process with the simulator's, which keep all threads busy and can make the embedded store
-# time out.
-test: install-dependencies test-lab build-tests ## run the unit and integration tests, with real PostgreSQL, DCS servers and Patroni
+test-servers:
 	@scripts/install-consul
 	@scripts/install-zookeeper
-	@scripts/install-postgres 17 $${FOLDER:-/var/tmp/postgres-versions}/17 > /dev/null || echo "the major upgrade test will fail"
 	@scripts/python-patroni $(PATRONI_TEST_VENV)
-	$(RUN_TESTS) $(CLUSTERS) '--filter PatroniDCSTests|TidyTests --skip $(WAITING_ROW)' '--filter $(WAITING_ROW)' \
-	    '--skip IntegrationTests --skip PatroniPostgresTests --skip PatroniDCSTests|TidyTests --skip PatroniControlTests $(SKIPPED)' \
-	    '--filter PatroniControlTests|PatroniPostgresTests --skip IsolatedRecoveryTests'
+
+test: install-dependencies test-lab build-tests test-servers ## run the unit tests and the main scenarios on real servers, as CI does
+	$(RUN_TESTS) $(REGULAR_ROWS)
+
+test-extended: install-dependencies build-tests test-servers ## run the tests on real servers that `make test` omits
+	@scripts/install-postgres 17 $${FOLDER:-/var/tmp/postgres-versions}/17 > /dev/null \
+	    || echo "not run: the major upgrade tests, because PostgreSQL 17 could not be installed"
+	$(RUN_TESTS) $(EXTENDED_ROWS)
+
+test-all: test test-extended ## both
 
 test-lab: install-dependencies ## the tests of harness/lab, with real etcd and PostgreSQL
 	PYTHONPATH=harness python3 -B -m unittest discover -s Tests/Lab
@@ -108,17 +111,14 @@ soak: install-dependencies release ## real clusters under random, overlapping fa
 	scripts/soak run --build dist --patroni $(PATRONI_TEST_VENV)/bin $(if $(OLD),--previous $(OLD)) $(SOAK) \
 	    --newest-postgres "$$(scripts/install-postgres 18 $${FOLDER:-/var/tmp/postgres-versions}/18)"
 
-# Each history runs on one thread, so exclusivity checks are off. The debug build of the tests has them.
-SIMULATOR = .build-sim/release/patroni-simulator
+SIMULATOR = .build/debug/patroni-simulator
 BUDGET ?= 150s
 HISTORIES ?= 20000
 
-simulator: ## optimized build of the simulator
-	rm -rf .build-sim/*/release/Patroni*.build .build-sim/*/release/Modules/Patroni* .build-sim/release.yaml
-	$(SWIFT) build -c release --static-swift-stdlib --product patroni-simulator --scratch-path .build-sim \
-	    -Xswiftc -enforce-exclusivity=unchecked
+simulator: ## build only the simulator
+	scripts/build --product patroni-simulator
 
-simulate: simulate-regressions simulate-modes ## simulate clusters in virtual time for a few minutes (BUDGET=150s), as CI does
+simulate: simulate-regressions simulate-modes ## simulate clusters in virtual time for a few minutes (BUDGET=150s)
 
 simulate-regressions: simulator
 	$(SIMULATOR) run --once-failed --jobs 2
@@ -148,18 +148,21 @@ mutations: simulator ## find the first seed that detects each mutation, and reco
 model: ## check the failover models and their mutations (needs Java; LARGE=1 takes much longer)
 	@scripts/model
 
-unit: ## build only the pure modules, such as the rules and the diagnostics, and run their tests
-	PATRONI_UNIT_BUILD=1 $(SWIFT) test --scratch-path .build-unit --disable-index-store -debug-info-format none \
-	    --disable-xctest --enable-swift-testing
+# This build is incremental and not optimized, so it is the fastest one after a small change.
+unit: ## build and run one test module without the binaries (MODULE=PatroniCoreTests: the rules; TESTS=NAME: matching tests)
+	PATRONI_TEST_MODULE=$(or $(MODULE),PatroniCoreTests) $(SWIFT) build --build-tests --scratch-path .build-unit \
+	    --disable-index-store -debug-info-format none
+	.build-unit/$(TEST_PROGRAM) --filter '$(or $(TESTS),.)'
 
 tidy: build-tests ## run the checks of the code conventions, the manual and the manifests, and the configuration tests
 	$(TEST) --filter 'TidyTests|PatroniConfigurationTests'
 
-only: build-tests ## run the tests whose names match TESTS
+only: build-tests ## run the tests whose names match TESTS (BASE=COMMIT: cluster tests use the kept binary of that commit)
+	$(if $(BASE),BUILD=$$(scripts/kept-build '$(BASE)') && export BUILD &&) \
 	$(TEST) --filter '$(or $(TESTS),$(error name the tests, as in: make only TESTS=LifeOfACluster))'
 
-integration: install-dependencies build-tests ## run only the integration tests
-	$(RUN_TESTS) $(CLUSTERS) '--filter $(WAITING_ROW) --skip PatroniDCSTests|PatroniPostgresTests'
+integration: install-dependencies build-tests ## run only the integration tests, of both tiers
+	$(RUN_TESTS) $(call CLUSTER_ROWS)
 
 edges: install-dependencies build-tests ## real servers in rare conditions: hung disks, slow fsync, renamed programs (EDGE=NAME: one suite)
 	PATRONI_EDGES=1 $(RUN_TESTS) '--filter IntegrationTests/Edge$(EDGE)'
@@ -212,4 +215,4 @@ docs: build-tests ## regenerate the pages about settings, rules and conformance
 	scripts/conformance-table
 
 clean: ## remove the build products
-	rm -rf .build .build-lint .build-sysroot .build-release .build-arm64 .build-coverage dist
+	rm -rf .build .build-unit .build-lint .build-sysroot .build-release .build-arm64 .build-coverage dist
