@@ -63,8 +63,8 @@ test-dist: ## test the artifacts of `make dist` on Debian 11 to 13, under glibc 
 	@scripts/install-dependencies --dist
 	scripts/test-dist
 
-release-check: ## run every suite that CI omits, resuming on the same commit (needs root; SUITES='a b': only these)
-	@scripts/release-check $(SUITES)
+release-check: ## run the release gate and the extended suites, resuming from committed results (root; SUITES=gate, MINUTES=90)
+	@scripts/release-check $(if $(MINUTES),--minutes $(MINUTES)) $(SUITES)
 
 test-package: release ## install the package in a clean Debian 12, and upgrade a running cluster (needs root)
 	scripts/test-package
