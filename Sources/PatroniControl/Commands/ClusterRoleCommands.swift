@@ -4,10 +4,9 @@
 import ArgumentParser
 import PatroniClusterModel
 import PatroniHTTP
-import PatroniPlatform
 import PatroniSupport
 
-struct DemoteClusterCommand: ControlCommand {
+struct DemoteClusterCommand: ChangeCommand {
     static let configuration = CommandConfiguration(
         commandName: "demote-cluster", abstract: "Demote the cluster to a standby cluster")
 
@@ -24,26 +23,20 @@ struct DemoteClusterCommand: ControlCommand {
     @Option(name: .customLong("primary-slot-name"), help: "Replication slot to use on the remote primary")
     var primarySlotName: String?
 
-    func execute(_ session: ControlSession) async throws(ControlError) {
-        var section = JSONObject()
-        section["host"] = nonEmptyJSONString(host)
-        section["port"] = port.flatMap { $0 == 0 ? nil : .int(Int64($0)) }
-        section["primary_slot_name"] = nonEmptyJSONString(primarySlotName)
-        section["restore_command"] = nonEmptyJSONString(restoreCommand)
+    func plan(_ session: ControlSession) async throws(ControlError) -> (any ClusterChange)? {
+        let options: JSONObject = [
+            "host": JSON(host), "port": .int(Int64(port ?? 0)), "primary_slot_name": JSON(primarySlotName),
+            "restore_command": JSON(restoreCommand),
+        ]
+        let section = JSONObject(options.pairs.filter { !$0.value.isFalsy }.map { ($0.key, $0.value) })
         guard StandbyClusterSource(section) != nil else {
             throw .failed("At least --host, --port or --restore-command should be specified")
         }
-        try await StandbyClusterConversion(
-            newStandbyClusterSection: section, scope: try session.resolveScope(clusterName),
-            skipsConfirmation: force.isForced
-        )
-        .run(session)
+        return try await ClusterRoleChange(of: clusterName, to: .standby(section), Dialogue(session, force))
     }
-
-    private func nonEmptyJSONString(_ value: String?) -> JSON? { value.flatMap { $0.isEmpty ? nil : .string($0) } }
 }
 
-struct PromoteClusterCommand: ControlCommand {
+struct PromoteClusterCommand: ChangeCommand {
     static let configuration = CommandConfiguration(
         commandName: "promote-cluster", abstract: "Promote a standby cluster to a primary cluster")
 
@@ -51,88 +44,89 @@ struct PromoteClusterCommand: ControlCommand {
     @Argument(help: .optionalClusterName) var clusterName: String?
     @OptionGroup var force: ForceOption
 
-    func execute(_ session: ControlSession) async throws(ControlError) {
-        try await StandbyClusterConversion(
-            newStandbyClusterSection: nil, scope: try session.resolveScope(clusterName),
-            skipsConfirmation: force.isForced
-        )
-        .run(session)
+    func plan(_ session: ControlSession) async throws(ControlError) -> (any ClusterChange)? {
+        try await ClusterRoleChange(of: clusterName, to: .primary, Dialogue(session, force))
     }
 }
 
-/// The shared implementation of `demote-cluster` and `promote-cluster`. It changes the `standby_cluster` section and
-/// waits until the leader has the target role.
-private struct StandbyClusterConversion {
-    /// The new `standby_cluster` section, or nil to remove it.
-    let newStandbyClusterSection: JSONObject?
-    let scope: String
-    let skipsConfirmation: Bool
+/// The role that a cluster is to have, and the words for the change to it.
+private struct ClusterRole {
+    /// The `standby_cluster` section of the dynamic configuration.
+    let section: JSON
+    let leaderRole: MemberRole
+    let verb: String
+    let noun: String
 
-    /// The word stem "promot" or "demot". Messages append "e", "ed" or "ion" to it.
-    private var promoteOrDemoteWordStem: String { newStandbyClusterSection == nil ? "promot" : "demot" }
-    private var targetRole: MemberRole { newStandbyClusterSection == nil ? .primary : .standbyLeader }
+    static let primary = Self(section: .null, leaderRole: .primary, verb: "promote", noun: "promotion")
 
-    func run(_ session: ControlSession) async throws(ControlError) {
-        let view = try await session.readCluster(scope: scope, group: nil)
-        guard let leader = view.leaderName else {
-            throw .failed("Cluster has no leader, \(promoteOrDemoteWordStem)ion is not possible")
+    static func standby(_ section: JSONObject) -> Self {
+        Self(section: .object(section), leaderRole: .standbyLeader, verb: "demote", noun: "demotion")
+    }
+}
+
+private struct ClusterRoleChange: ClusterChange {
+    let view: ClusterView
+    let goal: ClusterRole
+
+    var recipients: [Member] { view.cluster.leaderMember.map { [$0] } ?? [] }
+
+    init(of clusterName: String?, to goal: ClusterRole, _ dialogue: Dialogue) async throws(ControlError) {
+        let session = dialogue.session
+        let view = try await session.readCluster(scope: session.resolveScope(clusterName), group: nil)
+        if view.leaderName == nil { throw .failed("Cluster has no leader, \(goal.noun) is not possible") }
+        if view.cluster.leaderMember?.role == goal.leaderRole {
+            throw .failed("Cluster is already in the required state")
         }
-        if view.cluster.leaderMember?.role == targetRole { throw .failed("Cluster is already in the required state") }
         session.terminal.printLine("Current cluster topology")
         session.showMembers(view)
-        let question = "Are you sure you want to \(promoteOrDemoteWordStem)e \(scope) cluster?"
-        if !skipsConfirmation {
-            try await session.terminal.requireConfirmation(
-                question, else: "Aborted cluster \(promoteOrDemoteWordStem)ion")
-        }
-        try await sendRequest(view, session)
-        session.showMembers(try await waitForCompletion(leader, session))
+        try await dialogue.confirm(
+            "Are you sure you want to \(goal.verb) \(view.scope) cluster?", else: "Aborted cluster \(goal.noun)")
+        self.view = view
+        self.goal = goal
     }
 
-    private func sendRequest(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) {
-        let failed = "Failed to \(promoteOrDemoteWordStem)e \(scope) cluster: "
-        guard let member = view.cluster.leaderMember else {
-            throw .failed(failed + "the leader's REST API address is not in the DCS")
-        }
-        let answer: HTTPClientResponse
-        do throws(HTTPFailure) {
-            answer = try await session.send(
-                .patch, "config", to: member,
-                body: ["standby_cluster": newStandbyClusterSection.map(JSON.object) ?? .null])
-        } catch { throw .failed(failed + "\(error)") }
-        if answer.status != 200 {
-            throw .failed(failed + "/config PATCH status code=\(answer.status), (\(answer.text))")
-        }
+    func firstStep(for member: Member, _ session: ControlSession) -> ChangeStep {
+        .send(MemberRequest(method: .patch, endpoint: "config", body: ["standby_cluster": goal.section]))
     }
 
-    /// Reports progress every second until the change is complete.
-    private func waitForCompletion(_ oldLeader: MemberName, _ session: ControlSession) async throws(ControlError)
-        -> ClusterView
-    {
-        while true {
-            let view = try await session.readCluster(scope: scope, group: nil)
-            let leader = view.cluster.isLeaderLockFree ? nil : view.cluster.leaderMember
-            let old = view.cluster.member(oldLeader)
-            if leader?.role == targetRole, leader?.state == .running,
-                newStandbyClusterSection == nil || old?.state == .running
-            {
-                session.terminal.printLine(
-                    "\(LocalTime.timestamp(session.now)) cluster is successfully \(promoteOrDemoteWordStem)ed")
-                return view
-            }
-            var parts = [
-                """
-                \(LocalTime.timestamp(session.now)) cluster is unlocked: \
-                \(view.cluster.isLeaderLockFree ? "True" : "False")
-                """,
-                "leader role: \(leader?.role?.rawValue ?? "None")",
-                "leader state: \(leader?.state?.rawValue ?? "None")",
-            ]
-            if newStandbyClusterSection != nil, let leader, leader.name != oldLeader, let state = old?.state {
-                parts.append("previous leader state: '\(state.rawValue)'")
-            }
-            session.terminal.printLine(parts.joined(separator: ", "))
-            await session.time.sleep(until: session.deadline(.seconds(1)))
+    func step(after reply: Reply, _ session: ControlSession) async throws(ControlError) -> ChangeStep {
+        guard reply.status == 200 else { throw error(because: "/config PATCH \(reply.details)") }
+        let last = try await session.poll(view) { cluster in
+            let progress = progress(of: cluster)
+            session.printTimestamped(progress ?? "cluster is successfully \(goal.verb)d", digits: 0)
+            return progress == nil
         }
+        session.showMembers(last)
+        return .finish
+    }
+
+    func handle(_ failure: HTTPFailure, from member: Member, _ session: ControlSession) throws(ControlError) {
+        throw error(because: "\(failure)")
+    }
+
+    func conclude(_ session: ControlSession) throws(ControlError) {
+        throw error(because: "the leader's REST API address is not in the DCS")
+    }
+
+    private func error(because reason: String) -> ControlError {
+        .failed("Failed to \(goal.verb) \(view.scope) cluster: \(reason)")
+    }
+
+    /// Describes the state of an incomplete change, and returns nil for a complete one. A demotion stops the former
+    /// leader's PostgreSQL, so it is complete only when that member is running again.
+    private func progress(of cluster: Cluster) -> String? {
+        let isDemotion = goal.leaderRole == .standbyLeader
+        let (leader, former) = (cluster.leaderMember, cluster.member(view.leaderName))
+        if leader?.role == goal.leaderRole, leader?.state == .running, !isDemotion || former?.state == .running {
+            return nil
+        }
+        var fields = [
+            "cluster is unlocked: \(cluster.isLeaderLockFree ? "True" : "False")",
+            "leader role: \(leader?.role?.rawValue ?? "None")", "leader state: \(leader?.state?.rawValue ?? "None")",
+        ]
+        if isDemotion, let leader, leader.name != view.leaderName, let state = former?.state {
+            fields.append("previous leader state: '\(state.rawValue)'")
+        }
+        return fields.joined(separator: ", ")
     }
 }

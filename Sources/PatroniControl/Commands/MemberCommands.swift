@@ -1,32 +1,11 @@
 // The `reload` and `flush` commands, which act on individual members.
 
 import ArgumentParser
-import Logging
 import PatroniClusterModel
 import PatroniHTTP
-import PatroniPlatform
-import PatroniPorts
 import PatroniSupport
 
-extension ControlSession {
-    /// Prints one line about a response, and returns whether the request succeeded.
-    @discardableResult
-    func printResult(
-        _ answer: HTTPClientResponse, ofAction action: String, on member: Member, isSilentOnSuccess: Bool = false
-    )
-        -> Bool
-    {
-        if answer.status >= 400 {
-            terminal.printLine(
-                "Failed: \(action) for member \(member.name), status code=\(answer.status), (\(answer.text))")
-            return false
-        }
-        if !isSilentOnSuccess { terminal.printLine("Success: \(action) for member \(member.name)") }
-        return true
-    }
-}
-
-struct ReloadCommand: ControlCommand {
+struct ReloadCommand: ChangeCommand {
     static let configuration = CommandConfiguration(
         commandName: "reload", abstract: "Reload the configuration of cluster members")
 
@@ -38,28 +17,35 @@ struct ReloadCommand: ControlCommand {
     var role = MemberRoleFilter.any
     @OptionGroup var force: ForceOption
 
-    func execute(_ session: ControlSession) async throws(ControlError) {
+    func plan(_ session: ControlSession) async throws(ControlError) -> (any ClusterChange)? {
+        let dialogue = Dialogue(session, force)
         let view = try await session.readCluster(scope: clusterName, group: group.number)
-        let selection = MemberSelection("reload", role: role, skipsPrompts: force.isForced)
-        let members = try await selection.pick(memberNames, from: view, session)
-        try await selection.confirm(members, session)
-        for member in members {
-            let answer = try await session.sendOrFail(.post, "reload", to: member)
-            switch answer.status {
-            case 200: session.terminal.printLine("No changes to apply on member \(member.name)")
-            case 202:
-                let seconds = view.settings.loopWait.wholeSeconds
-                session.terminal.printLine(
-                    "Reload request received for member \(member.name) and will be processed within \(seconds) seconds")
-            default:
-                session.terminal.printLine(
-                    "Failed: reload for member \(member.name), status code=\(answer.status), (\(answer.text))")
-            }
-        }
+        let targets = try dialogue.members(of: view, named: memberNames, role: role)
+        try await dialogue.confirm("reload", of: targets)
+        return Reload(recipients: targets, loopWait: view.settings.loopWait)
     }
 }
 
-struct FlushCommand: ControlCommand {
+private struct Reload: ClusterChange {
+    let recipients: [Member]
+    let loopWait: Duration
+
+    func firstStep(for member: Member, _ session: ControlSession) -> ChangeStep {
+        .send(MemberRequest(method: .post, endpoint: "reload"))
+    }
+
+    func step(after reply: Reply, _ session: ControlSession) -> ChangeStep {
+        let (name, seconds) = (reply.member.name, loopWait.wholeSeconds)
+        let lines = [
+            200: "No changes to apply on member \(name)",
+            202: "Reload request received for member \(name) and will be processed within \(seconds) seconds",
+        ]
+        session.terminal.printLine(lines[reply.status] ?? reply.failureLine(for: "reload"))
+        return .nextMember
+    }
+}
+
+struct FlushCommand: ChangeCommand {
     static let configuration = CommandConfiguration(
         commandName: "flush", abstract: "Cancel a scheduled restart or switchover")
 
@@ -80,57 +66,62 @@ struct FlushCommand: ControlCommand {
         }
     }
 
-    func execute(_ session: ControlSession) async throws(ControlError) {
+    func plan(_ session: ControlSession) async throws(ControlError) -> (any ClusterChange)? {
         let view = try await session.readCluster(scope: clusterName, group: group.number)
         if words.last == "restart" {
-            try await flushRestarts(view, session)
-        } else {
-            try await flushSwitchover(view, session)
+            let dialogue = Dialogue(session, force)
+            let targets = try dialogue.members(of: view, named: words.dropLast(), role: role)
+            try await dialogue.confirm("flush", of: targets)
+            return RestartCancellation(recipients: targets)
         }
+        if view.cluster.failover?.scheduledAt != nil { return SwitchoverCancellation(view: view) }
+        session.terminal.printLine("No pending scheduled switchover")
+        return nil
+    }
+}
+
+struct RestartCancellation: ClusterChange {
+    static let request = MemberRequest(method: .delete, endpoint: "restart")
+    static let action = "flush scheduled restart"
+
+    let recipients: [Member]
+
+    func firstStep(for member: Member, _ session: ControlSession) -> ChangeStep {
+        if member.scheduledRestart != nil { return .send(Self.request) }
+        session.terminal.printLine("No scheduled restart for member \(member.name)")
+        return .nextMember
     }
 
-    private func flushRestarts(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) {
-        let selection = MemberSelection("flush", role: role, skipsPrompts: force.isForced)
-        let members = try await selection.pick(Array(words.dropLast()), from: view, session)
-        try await selection.confirm(members, session)
-        for member in members {
-            if member.scheduledRestart != nil {
-                let answer = try await session.sendOrFail(.delete, "restart", to: member)
-                session.printResult(answer, ofAction: "flush scheduled restart", on: member)
-            } else {
-                session.terminal.printLine("No scheduled restart for member \(member.name)")
-            }
-        }
+    func step(after reply: Reply, _ session: ControlSession) -> ChangeStep {
+        session.terminal.printLine(reply.resultLine(for: Self.action))
+        return .nextMember
+    }
+}
+
+/// Any member can cancel a switchover. If none does, the request is removed from the DCS directly.
+private struct SwitchoverCancellation: ClusterChange {
+    let view: ClusterView
+
+    var recipients: [Member] { view.membersWithAPILeaderFirst }
+
+    func firstStep(for member: Member, _ session: ControlSession) -> ChangeStep {
+        .send(MemberRequest(method: .delete, endpoint: "switchover"))
     }
 
-    private func flushSwitchover(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) {
-        guard let request = view.cluster.failover, request.scheduledAt != nil else {
-            session.terminal.printLine("No pending scheduled switchover")
-            return
-        }
-        for member in view.membersWithAPILeaderFirst {
-            do throws(HTTPFailure) {
-                let answer = try await session.send(.delete, "switchover", to: member)
-                if answer.status == 200 || answer.status == 404 {
-                    session.terminal.printLine("\(answer.status == 200 ? "Success" : "Failed"): \(answer.text)")
-                    return
-                }
-                session.terminal.printLine(
-                    "Failed: member=\(member.name), status_code=\(answer.status), (\(answer.text))")
-            } catch {
-                session.logger.warning("\(error)")
-                session.logger.warning("Member \(member.name) is not accessible")
-            }
-        }
-        session.logger.warning("Failing over to DCS")
+    func step(after reply: Reply, _ session: ControlSession) -> ChangeStep {
+        let finalLine = [200: "Success: \(reply.text)", 404: "Failed: \(reply.text)"][reply.status]
         session.terminal.printLine(
-            """
-            \(LocalTime.timestamp(session.now, digits: 5)) Could not find any accessible member of cluster \
-            \(view.scope)
-            """
-        )
-        let outcome = await (try session.dcsClient(scope: view.scope, group: view.groupSelection.group)).writeFailover(
-            nil, ifVersion: request.version, by: session.deadline())
-        try session.requireSuccessfulDCSWrite(outcome)
+            finalLine ?? "Failed: member=\(reply.member.name), status_code=\(reply.status), (\(reply.text))")
+        return finalLine == nil ? .nextMember : .finish
+    }
+
+    func handle(_ failure: HTTPFailure, from member: Member, _ session: ControlSession) {
+        session.warnAboutUnreachable(member, failure)
+    }
+
+    func conclude(_ session: ControlSession) async throws(ControlError) {
+        try await session.writeFailoverKey(
+            nil, ifVersion: view.cluster.failover?.version, in: view,
+            notice: "Could not find any accessible member of cluster \(view.scope)")
     }
 }

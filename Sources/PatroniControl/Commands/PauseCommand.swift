@@ -1,13 +1,12 @@
 // The `pause` and `resume` commands, which turn maintenance mode on and off (CTL-065 to CTL-068).
 
 import ArgumentParser
-import Logging
 import PatroniClusterModel
 import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 
-struct PauseCommand: ControlCommand {
+struct PauseCommand: ChangeCommand {
     static let configuration = CommandConfiguration(
         commandName: "pause", abstract: "Enter maintenance mode, which disables automatic failover")
 
@@ -17,13 +16,15 @@ struct PauseCommand: ControlCommand {
     @Flag(name: .customLong("wait"), help: "Wait until all members are in maintenance mode")
     var wait = false
 
-    func execute(_ session: ControlSession) async throws(ControlError) {
-        try await MaintenanceModeChange(isPause: true, waitsUntilAppliedByAllMembers: wait).run(
-            try session.resolveScope(clusterName), session.resolveCitusGroup(group), session)
+    func plan(_ session: ControlSession) async throws(ControlError) -> (any ClusterChange)? {
+        let view = try await session.readCluster(
+            scope: session.resolveScope(clusterName), group: session.resolveCitusGroup(group))
+        if view.settings.isPaused { throw .failed("Cluster is already paused") }
+        return MaintenanceModeChange(view: view, pauses: true, waits: wait)
     }
 }
 
-struct ResumeCommand: ControlCommand {
+struct ResumeCommand: ChangeCommand {
     static let configuration = CommandConfiguration(
         commandName: "resume", abstract: "Leave maintenance mode and resume automatic failover")
 
@@ -34,55 +35,79 @@ struct ResumeCommand: ControlCommand {
     var wait = false
     @OptionGroup var force: ForceOption
 
-    func execute(_ session: ControlSession) async throws(ControlError) {
-        try await MaintenanceModeChange(isPause: false, waitsUntilAppliedByAllMembers: wait, isForced: force.isForced)
-            .run(
-                try session.resolveScope(clusterName), session.resolveCitusGroup(group), session)
+    func plan(_ session: ControlSession) async throws(ControlError) -> (any ClusterChange)? {
+        let view = try await session.readCluster(
+            scope: session.resolveScope(clusterName), group: session.resolveCitusGroup(group))
+        guard view.settings.isPaused else { throw .failed("Cluster is not paused") }
+        return MaintenanceModeChange(view: view, pauses: false, waits: wait, isForced: force.isForced)
     }
 }
 
-private struct MaintenanceModeChange {
-    let isPause: Bool
-    let waitsUntilAppliedByAllMembers: Bool
+/// Any member can change the mode, so the first one that responds decides the result.
+private struct MaintenanceModeChange: ClusterChange {
+    let view: ClusterView
+    let pauses: Bool
+    let waits: Bool
     var isForced = false
+    var hasCheckedSplitBrainRisk = false
+    /// Until this time, the request is repeated if it conflicts with another client's configuration change.
+    var retryDeadline = Moment(nanoseconds: 0)
 
-    private var commandName: String { isPause ? "pause" : "resume" }
-    private var successMessage: String { "Success: cluster management is \(isPause ? "paused" : "resumed")" }
+    var recipients: [Member] { view.membersWithAPILeaderFirst }
+    private var command: String { pauses ? "pause" : "resume" }
 
-    func run(_ scope: String, _ group: Int?, _ session: ControlSession) async throws(ControlError) {
-        let view = try await session.readCluster(scope: scope, group: group)
-        if view.settings.isPaused == isPause { throw .failed("Cluster is \(isPause ? "already" : "not") paused") }
-        var needsCheck = !isPause
-        for member in view.membersWithAPILeaderFirst {
-            // Check for a split-brain risk before sending the resume request to a member other than the leader. If the
-            // leader handles the request, it can evidently reach the DCS, so no check is needed.
-            if needsCheck, member.name != view.leaderName {
-                needsCheck = false
-                try await confirmSplitBrainRisk(view, session)
-            }
-            let answer: HTTPClientResponse
-            do throws(HTTPFailure) { answer = try await sendPatch(member, session) } catch {
-                session.logger.warning("\(error)")
-                session.logger.warning("Member \(member.name) is not accessible")
-                continue
-            }
-            if answer.status != 200 {
-                session.terminal.printLine(
-                    "Failed: \(commandName) cluster management status code=\(answer.status), (\(answer.text))")
-                throw .failed("could not \(commandName) the cluster")
-            } else if waitsUntilAppliedByAllMembers {
-                try await waitUntilAppliedByAllMembers(view, session)
-            } else {
-                session.terminal.printLine(successMessage)
-            }
-            return
+    mutating func firstStep(for member: Member, _ session: ControlSession) async throws(ControlError) -> ChangeStep {
+        // A leader that handles the request can reach the DCS, so there is a risk only if another member is needed.
+        if !pauses, member.name != view.leaderName, !hasCheckedSplitBrainRisk {
+            hasCheckedSplitBrainRisk = true
+            try await confirmSplitBrainRisk(session)
         }
+        retryDeadline = session.deadline(.seconds(10))
+        return .send(MemberRequest(method: .patch, endpoint: "config", body: ["pause": pauses ? .bool(true) : .null]))
+    }
+
+    func step(after reply: Reply, _ session: ControlSession) async throws(ControlError) -> ChangeStep {
+        switch reply.status {
+        case 200:
+            let lagging = waits ? try await waitForMembers(session) : []
+            let seconds = view.settings.loopWait.wholeSeconds
+            session.terminal.printLine(
+                lagging.isEmpty
+                    ? "Success: cluster management is \(pauses ? "paused" : "resumed")"
+                    : "\(lagging.nameList) members didn't recognized pause state after \(seconds) seconds")
+            return .finish
+        case 409 where session.time.now < retryDeadline:
+            await session.time.sleep(until: session.deadline(.milliseconds(300)))
+            return .send(reply.request)
+        default:
+            session.terminal.printLine("Failed: \(command) cluster management \(reply.details)")
+            throw .failed("could not \(command) the cluster")
+        }
+    }
+
+    func handle(_ failure: HTTPFailure, from member: Member, _ session: ControlSession) {
+        session.warnAboutUnreachable(member, failure)
+    }
+
+    func conclude(_ session: ControlSession) throws(ControlError) {
         throw .failed("Can not find accessible cluster member")
+    }
+
+    /// Returns the members that have not applied the mode within one HA loop cycle. A member that has stopped updating
+    /// its key is not returned (CTL-133).
+    private func waitForMembers(_ session: ControlSession) async throws(ControlError) -> [Member] {
+        func lagging(in cluster: Cluster) -> [Member] {
+            cluster.members.filter { $0.isPaused != pauses && view.cluster.member($0.name)?.apiURL != nil }
+        }
+        session.terminal.printLine("'\(command)' request sent, waiting until it is recognized by all nodes")
+        let deadline = session.deadline(view.settings.loopWait + .seconds(1))
+        let last = try await session.poll(view) { lagging(in: $0).isEmpty || session.time.now >= deadline }
+        return lagging(in: last.cluster).filter { !view.cluster.members.contains($0) }
     }
 
     /// Warns about a risk of split-brain and prompts for confirmation. Without a terminal, the prompt is skipped, so
     /// that scripts can still end maintenance mode after a node has failed.
-    private func confirmSplitBrainRisk(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) {
+    private func confirmSplitBrainRisk(_ session: ControlSession) async throws(ControlError) {
         guard let problem = await FormerPrimaryCheck.splitBrainRisk(in: view, session) else { return }
         session.terminal.printError(
             """
@@ -95,44 +120,5 @@ private struct MaintenanceModeChange {
         guard session.terminal.isInteractive, !isForced else { return }
         try await session.terminal.requireConfirmation(
             "Are you sure you want to resume cluster \(view.scope)?", else: "Aborting resume")
-    }
-
-    /// Sends the request, and retries on status 409, which means that another client changed the configuration
-    /// concurrently.
-    private func sendPatch(_ member: Member, _ session: ControlSession) async throws(HTTPFailure) -> HTTPClientResponse
-    {
-        let end = session.deadline()
-        while true {
-            let answer = try await session.send(.patch, "config", to: member, body: ["pause": isPause ? true : nil])
-            if answer.status != 409 || session.time.now >= end { return answer }
-            await session.time.sleep(until: session.deadline(.milliseconds(300)))
-        }
-    }
-
-    /// Waits until all members have entered or left maintenance mode. A member that has stopped updating its DCS key is
-    /// ignored instead of being reported as a failure (CTL-133).
-    private func waitUntilAppliedByAllMembers(_ old: ClusterView, _ session: ControlSession) async throws(ControlError)
-    {
-        session.terminal.printLine("'\(commandName)' request sent, waiting until it is recognized by all nodes")
-        let before = old.cluster.members.filter { $0.apiURL != nil }
-        let loopWait = old.settings.loopWait
-        let end = session.deadline(loopWait + .seconds(1))
-        while true {
-            let members = try await session.refresh(old).cluster.members
-            let missing = members.filter { member in
-                member.isPaused != isPause && before.contains { $0.name == member.name }
-            }
-            if missing.isEmpty { break }
-            if session.time.now >= end {
-                let alive = missing.filter { member in !before.contains(member) }
-                if alive.isEmpty { break }
-                let names = alive.map(\.name.text).joined(separator: ", ")
-                session.terminal.printLine(
-                    "\(names) members didn't recognized pause state after \(loopWait.wholeSeconds) seconds")
-                return
-            }
-            await session.time.sleep(until: session.deadline(.seconds(1)))
-        }
-        session.terminal.printLine(successMessage)
     }
 }

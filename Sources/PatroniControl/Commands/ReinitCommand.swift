@@ -9,7 +9,7 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-struct ReinitCommand: ControlCommand {
+struct ReinitCommand: ChangeCommand {
     static let configuration = CommandConfiguration(
         commandName: "reinit", abstract: "Reinitialize replicas from a backup or from another member")
 
@@ -23,74 +23,86 @@ struct ReinitCommand: ControlCommand {
     @Flag(name: .customLong("wait"), help: "Wait until reinitialization completes")
     var wait = false
 
-    func execute(_ session: ControlSession) async throws(ControlError) {
+    func plan(_ session: ControlSession) async throws(ControlError) -> (any ClusterChange)? {
+        let dialogue = Dialogue(session, force)
         let view = try await session.readCluster(scope: clusterName, group: group.number)
-        var selection = MemberSelection("reinitialize", role: .replica, skipsPrompts: force.isForced)
-        selection.roleText = "replica"
-        let members = try await selection.pick(memberNames, from: view, session)
+        var targets = try dialogue.members(of: view, named: memberNames, role: .replica, roleText: "replica")
+        // Reinitialization deletes data, so a member must be named even with `--force` (CTL-130).
+        if memberNames.isEmpty {
+            let question = "Which member do you want to reinitialize [\(targets.nameList)]?"
+            guard let name = try await dialogue.value(of: nil, orAsk: question) else { return nil }
+            targets = targets.filter { $0.name.text == name }
+            if targets.isEmpty { throw .failed("\(name) is not a member of cluster") }
+        }
         if !force.isForced, let leader = view.cluster.leaderMember,
-            let cost = await session.baseBackupEstimate(from: leader)
+            let estimate = await session.baseBackupEstimate(from: leader)
         {
-            session.terminal.printLine("Estimated base backup: \(cost).")
+            session.terminal.printLine("Estimated base backup: \(estimate).")
         }
-        try await selection.confirm(members, session)
-        var waiting: [ReinitProgress] = []
-        for member in members {
-            // Remember the member's last failure, so that an old failure is not mistaken for a failure of this
-            // reinitialization.
-            let previousFailure = await wait ? session.lastFailedJob(of: member) : nil
-            if try await start(member, session), wait {
-                waiting.append(ReinitProgress(member: member, previousFailure: previousFailure))
-            }
-        }
-        try await waitUntilDone(waiting, session)
+        try await dialogue.confirm("reinitialize", of: targets)
+        return Reinitialization(recipients: targets, isForced: force.isForced, isFromLeader: fromLeader, waits: wait)
+    }
+}
+
+private struct Reinitialization: ClusterChange {
+    let recipients: [Member]
+    let isForced: Bool
+    let isFromLeader: Bool
+    let waits: Bool
+    /// The current member's last failure before the request, which must not be mistaken for the request's result.
+    var previousFailure: JSON?
+    /// The reinitializations to wait for.
+    var started: [ReinitProgress] = []
+
+    mutating func firstStep(for member: Member, _ session: ControlSession) async -> ChangeStep {
+        if waits { previousFailure = await session.lastFailedJob(of: member) }
+        return request(cancellingJob: isForced)
     }
 
-    private func start(_ member: Member, _ session: ControlSession) async throws(ControlError) -> Bool {
-        var body: JSONObject = ["force": .bool(force.isForced), "from_leader": .bool(fromLeader)]
-        while true {
-            let answer = try await session.sendOrFail(
-                .post, "reinitialize", to: member, body: body, within: .seconds(3600))
-            if session.printResult(answer, ofAction: "reinitialize", on: member) { return true }
-            let refusal = ReinitRefusal(body: answer.text, headerValue: answer.header(ReinitRefusal.headerName))
-            guard refusal.isJobInProgress, !force.isForced,
-                try await session.terminal.confirm("Do you want to cancel it and reinitialize anyway?")
-            else { return false }
-            body["force"] = true
+    mutating func step(after reply: Reply, _ session: ControlSession) async throws(ControlError) -> ChangeStep {
+        session.terminal.printLine(reply.resultLine(for: "reinitialize"))
+        guard reply.isRefusal else {
+            if waits { started.append(ReinitProgress(member: reply.member, previousFailure: previousFailure)) }
+            return .nextMember
         }
+        let refusal = ReinitRefusal(body: reply.text, headerValue: reply.response.header(ReinitRefusal.headerName))
+        guard !isForced, refusal.isJobInProgress,
+            try await session.terminal.confirm("Do you want to cancel it and reinitialize anyway?")
+        else { return .nextMember }
+        return request(cancellingJob: true)
     }
 
-    private func waitUntilDone(_ copies: [ReinitProgress], _ session: ControlSession) async throws(ControlError) {
-        var waiting = copies
-        var shown = 0
-        var failed: [String] = []
-        while !waiting.isEmpty {
-            if waiting.count != shown {
-                let names = waiting.map(\.member.name.text).joined(separator: ", ")
-                session.terminal.printLine("Waiting for reinitialize to complete on: \(names)")
-                shown = waiting.count
+    func conclude(_ session: ControlSession) async throws(ControlError) {
+        var (running, failed) = (started, [Member]())
+        var announcedCount = 0
+        while !running.isEmpty {
+            if running.count != announcedCount {
+                session.terminal.printLine("Waiting for reinitialize to complete on: \(running.map(\.member).nameList)")
+                announcedCount = running.count
             }
             await session.time.sleep(until: session.deadline(.seconds(2)))
-            var stillRunning: [ReinitProgress] = []
-            for var copy in waiting {
-                let name = copy.member.name
-                switch try await copy.poll(session) {
-                case .running: stillRunning.append(copy)
-                case .done: session.terminal.printLine("Reinitialize is completed on: \(name)")
-                case .failed(let why):
-                    session.terminal.printLine("Failed: reinitialize for member \(name): \(why)")
-                    failed.append(name.text)
+            for var progress in exchange(&running, with: []) {
+                switch try await progress.poll(session) {
+                case .running: running.append(progress)
+                case .done: session.terminal.printLine("Reinitialize is completed on: \(progress.member.name)")
+                case .failed(let reason):
+                    session.terminal.printLine("Failed: reinitialize for member \(progress.member.name): \(reason)")
+                    failed.append(progress.member)
                 }
             }
-            waiting = stillRunning
         }
         if failed.isEmpty { return }
         throw .failed(
             """
-            could not reinitialize \(failed.joined(separator: ", "))
-            HINT: Run "patronictl list" to check the member. If its data has already been removed, the agent retries automatically.
-            """
-        )
+            could not reinitialize \(failed.nameList)
+            HINT: Run "patronictl list" to check the member. If its data has already been removed, the agent retries \
+            automatically.
+            """)
+    }
+
+    private func request(cancellingJob: Bool) -> ChangeStep {
+        let body: JSONObject = ["force": .bool(cancellingJob), "from_leader": .bool(isFromLeader)]
+        return .send(MemberRequest(method: .post, endpoint: "reinitialize", body: body, timeout: .seconds(3600)))
     }
 }
 

@@ -14,33 +14,50 @@ struct RemoveCommand: ControlCommand {
     @Option(name: [.customLong("format"), .customShort("f")], help: "Output format")
     var format = OutputFormat.pretty
 
+    /// A question whose answer the operator must type exactly.
+    private struct Challenge {
+        let question: String
+        let answer: String
+        let refusal: String
+    }
+
     func execute(_ session: ControlSession) async throws(ControlError) {
+        // If the name is a member's, the error below replaces the general hint.
         session.hasCheckedClusterName.withLock { $0 = true }
         let view = try await session.readCluster(scope: clusterName, group: group.number)
         if view.isCitus, group.number == nil { throw .failed(GroupOption.missingGroupMessage) }
-        if let explanation = await session.memberNameExplanation(
-            for: clusterName, read: view.cluster, group: group.number)
+        if let mistake = await session.memberNameExplanation(for: clusterName, read: view.cluster, group: group.number)
         {
             throw .failed(
                 """
-                \(explanation)
+                \(mistake)
                 HINT: To remove a member, stop its agent. If "patroni join" added it, run "patroni leave" on its node.
                 """)
         }
         session.terminal.write(MemberTable(view: view, layout: .list(format)).text())
-        let name = try await session.terminal.prompt("Please confirm the cluster name to remove")
-        if name != clusterName { throw .failed("Cluster names specified do not match") }
-        let message = "Yes I am aware"
-        let typed = try await session.terminal.prompt(
-            "You are about to remove all information in DCS for \(clusterName), please type: \"\(message)\"")
-        if typed != message { throw .failed("You did not exactly type \"\(message)\"") }
-        if let leader = view.leaderName {
-            let typed = try await session.terminal.prompt(
-                "This cluster currently is healthy. Please specify the leader name to continue")
-            if typed != leader.text { throw .failed("You did not specify the current leader of the cluster") }
+        for challenge in challenges(leader: view.leaderName) {
+            let answer = try await session.terminal.prompt(challenge.question)
+            if answer != challenge.answer { throw .failed(challenge.refusal) }
         }
-        try session.requireSuccessfulDCSWrite(
-            await (try session.dcsClient(scope: clusterName, group: group.number)).deleteCluster(
-                by: session.deadline(.seconds(30))))
+        let dcs = try session.dcsClient(scope: clusterName, group: group.number)
+        try session.requireSuccessfulDCSWrite(await dcs.deleteCluster(by: session.deadline(.seconds(30))))
+    }
+
+    private func challenges(leader: MemberName?) -> [Challenge] {
+        let phrase = "Yes I am aware"
+        return [
+            Challenge(
+                question: "Please confirm the cluster name to remove", answer: clusterName,
+                refusal: "Cluster names specified do not match"),
+            Challenge(
+                question:
+                    "You are about to remove all information in DCS for \(clusterName), please type: \"\(phrase)\"",
+                answer: phrase, refusal: "You did not exactly type \"\(phrase)\""),
+            leader.map {
+                Challenge(
+                    question: "This cluster currently is healthy. Please specify the leader name to continue",
+                    answer: $0.text, refusal: "You did not specify the current leader of the cluster")
+            },
+        ].compactMap(\.self)
     }
 }

@@ -8,7 +8,7 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 
-struct RestartCommand: ControlCommand {
+struct RestartCommand: ChangeCommand {
     static let configuration = CommandConfiguration(
         commandName: "restart", abstract: "Restart PostgreSQL on cluster members")
 
@@ -49,26 +49,62 @@ struct RestartCommand: ControlCommand {
         }
     }
 
-    func execute(_ session: ControlSession) async throws(ControlError) {
+    func plan(_ session: ControlSession) async throws(ControlError) -> (any ClusterChange)? {
         let view = try await session.readCluster(scope: clusterName, group: group.number)
-        if rolling { return try await rollingRestart(of: view).run(session, skipsPrompt: force.isForced) }
-        let selection = MemberSelection("restart", role: role, skipsPrompts: force.isForced)
-        var members = try await selection.pick(memberNames, from: view, session)
-        var answer = scheduled
-        if answer == nil, !force.isForced {
-            answer = try await session.terminal.prompt(
-                "When should the restart take place (e.g. \(LocalTime.exampleScheduleText(after: session.now))) ",
-                default: "now")
+        if rolling {
+            try await rollingRestart(of: view).run(session, skipsPrompt: force.isForced)
+            return nil
         }
-        let schedule = try LocalTime.parseSchedule(answer, now: session.now)
-        if pending, schedule == nil { members = members.filter(\.pendingRestart) }
-        // Pick a pseudo-random member, using the low digits of the clock.
-        if onlyOne, !members.isEmpty {
-            members = [members[Int(session.time.now.nanoseconds.magnitude / 1000 % UInt64(members.count))]]
+        let dialogue = Dialogue(session, force)
+        var targets = try dialogue.members(of: view, named: memberNames, role: role)
+        let schedule = try await dialogue.schedule(from: scheduled) {
+            "When should the restart take place (e.g. \($0)) "
         }
-        try await selection.confirm(members, at: schedule, pendingOnly: pending, session)
-        let body = try await restartRequestBody(schedule, view, session)
-        for member in members { try await restart(member, body, session) }
+        // For a scheduled restart, each member evaluates `--pending` at the scheduled time (CTL-134).
+        if pending, schedule == nil { targets = targets.filter(\.pendingRestart) }
+        if onlyOne, !targets.isEmpty {
+            // The low digits of the clock serve as the random number.
+            targets = [targets[Int(session.time.now.nanoseconds.magnitude / 1000) % targets.count]]
+        }
+        try await confirm(targets, at: schedule, dialogue)
+        let versionLimit = try await dialogue.value(
+            of: version, orAsk: "Restart if the PostgreSQL version is less than provided (e.g. 9.5.2) ")
+
+        var body: JSONObject = pending ? ["restart_pending": true] : [:]
+        if let versionLimit, !versionLimit.isEmpty {
+            if let error = Self.validationError(forVersion: versionLimit) { throw .failed(error) }
+            body["postgres_version"] = .string(versionLimit)
+        }
+        if schedule != nil, view.settings.isPaused { throw .failed("Can't schedule restart in the paused state") }
+        body["schedule"] = schedule.map { .string($0.iso8601Text) }
+        body["timeout"] = timeout.map(JSON.string)
+        return Restart(
+            recipients: targets,
+            request: MemberRequest(method: .post, endpoint: "restart", body: body, timeout: .seconds(3600)),
+            replacesSchedule: schedule != nil && force.isForced)
+    }
+
+    /// Returns why `text` is not a PostgreSQL version, or nil if it is one. Versions before 10 have three parts.
+    static func validationError(forVersion text: String) -> String? {
+        let parts = text.split(separator: ".", omittingEmptySubsequences: false)
+        let numbers = parts.compactMap { Int($0) }
+        if numbers.count < parts.count { return "Invalid PostgreSQL version: \(text)" }
+        if numbers.count == 3 || numbers.count == 2 && numbers[0] >= 10 { return nil }
+        return "Invalid PostgreSQL version format: X.Y or X.Y.Z is accepted: \(text)"
+    }
+
+    private func confirm(_ targets: [Member], at schedule: ScheduledTime?, _ dialogue: Dialogue)
+        async throws(ControlError)
+    {
+        guard let schedule else { return try await dialogue.confirm("restart", of: targets) }
+        let question =
+            pending
+            ? """
+            The nodes needing a restart will be identified at the scheduled time, and might be different from the \
+            ones showing pending restart right now. Is this fine?
+            """
+            : "Are you sure you want to schedule restart of members \(targets.nameList) at \(schedule.displayText)?"
+        try await dialogue.confirm(question, else: "Aborted scheduled restart")
     }
 
     private func rollingRestart(of view: ClusterView) throws(ControlError) -> RollingRestart {
@@ -91,50 +127,29 @@ struct RestartCommand: ControlCommand {
         }
         return restart
     }
+}
 
-    private func restartRequestBody(
-        _ schedule: ScheduledTime?, _ view: ClusterView, _ session: ControlSession
-    ) async throws(ControlError) -> JSONObject {
-        var limit = version
-        if limit == nil, !force.isForced {
-            limit = try await session.terminal.prompt(
-                "Restart if the PostgreSQL version is less than provided (e.g. 9.5.2) ", default: "")
-        }
-        var body = JSONObject()
-        if pending { body["restart_pending"] = true }
-        if let limit, !limit.isEmpty {
-            if let problem = Self.validationError(forVersion: limit) { throw .failed(problem) }
-            body["postgres_version"] = .string(limit)
-        }
-        if let schedule {
-            if view.settings.isPaused { throw .failed("Can't schedule restart in the paused state") }
-            body["schedule"] = .string(schedule.iso8601Text)
-        }
-        body["timeout"] = timeout.map(JSON.string)
-        return body
+private struct Restart: ClusterChange {
+    let recipients: [Member]
+    let request: MemberRequest
+    /// Whether a member's scheduled restart is cancelled first. A member accepts only one at a time.
+    let replacesSchedule: Bool
+
+    func firstStep(for member: Member, _ session: ControlSession) -> ChangeStep {
+        .send(replacesSchedule && member.scheduledRestart != nil ? RestartCancellation.request : request)
     }
 
-    /// Returns an error message unless the version has the form `9.5.2`, or `10.1` for PostgreSQL 10 and later.
-    static func validationError(forVersion text: String) -> String? {
-        let parts = text.split(separator: ".", omittingEmptySubsequences: false).map { Int($0) }
-        guard parts.allSatisfy({ $0 != nil }), let major = parts.first ?? nil else {
-            return "Invalid PostgreSQL version: \(text)"
+    func step(after reply: Reply, _ session: ControlSession) -> ChangeStep {
+        if reply.request.method == .delete {
+            if reply.isRefusal { session.terminal.printLine(reply.failureLine(for: RestartCancellation.action)) }
+            return .send(request)
         }
-        if parts.count == 3 || parts.count == 2 && major >= 10 { return nil }
-        return "Invalid PostgreSQL version format: X.Y or X.Y.Z is accepted: \(text)"
-    }
-
-    private func restart(_ member: Member, _ body: JSONObject, _ session: ControlSession) async throws(ControlError) {
-        if body["schedule"] != nil, force.isForced, member.scheduledRestart != nil {
-            let answer = try await session.sendOrFail(.delete, "restart", to: member)
-            session.printResult(answer, ofAction: "flush scheduled restart", on: member, isSilentOnSuccess: true)
-        }
-        let answer = try await session.sendOrFail(.post, "restart", to: member, body: body, within: .seconds(3600))
-        switch answer.status {
-        case 200: session.terminal.printLine("Success: restart on member \(member.name)")
-        case 202: session.terminal.printLine("Success: restart scheduled on member \(member.name)")
-        case 409: session.terminal.printLine("Failed: another restart is already scheduled on member \(member.name)")
-        default: session.printResult(answer, ofAction: "restart", on: member)
-        }
+        let results = [
+            200: "Success: restart", 202: "Success: restart scheduled",
+            409: "Failed: another restart is already scheduled",
+        ]
+        session.terminal.printLine(
+            results[reply.status].map { "\($0) on member \(reply.member.name)" } ?? reply.resultLine(for: "restart"))
+        return .nextMember
     }
 }

@@ -1,7 +1,6 @@
 // The `edit-config` command, which changes the dynamic configuration in the DCS (CTL-069).
 
 import ArgumentParser
-import Glibc
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
@@ -20,7 +19,7 @@ struct EditConfigCommand: ControlCommand {
     var quiet = false
     @Option(
         name: [.customShort("s"), .customLong("set")], parsing: .unconditionalSingleValue,
-        help: "Change a setting, as NAME=VALUE. Can be specified multiple times")
+        help: "Change a setting, as NAME=VALUE. Repeat the option to change several settings")
     var pairs: [String] = []
     @Option(
         name: [.customShort("p"), .customLong("pg")], parsing: .unconditionalSingleValue,
@@ -62,50 +61,56 @@ struct EditConfigCommand: ControlCommand {
     }
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        let scope = try session.resolveScope(clusterName)
-        let view = try await session.readCluster(scope: scope, group: session.resolveCitusGroup(group))
+        let place = ScopeAndGroup(scope: try session.resolveScope(clusterName), group: session.resolveCitusGroup(group))
+        let view = try await session.readCluster(scope: place.scope, group: place.group)
         guard let stored = view.cluster.configuration else {
-            throw .failed("The config key does not exist in the cluster \(scope)")
+            throw .failed("The config key does not exist in the cluster \(place.scope)")
         }
-        if confirmed || undo {
-            return try await session.resolveUnconfirmedChange(
-                of: ScopeAndGroup(scope: scope, group: session.resolveCitusGroup(group)), keeping: confirmed)
-        }
-        var trial: AutoRollbackConfigChange?
-        if let confirm { trial = try await AutoRollbackConfigChange(confirm, view, session) }
-        let before = YAML.text(.object(stored.values))
-        let edited = try await editUntilValid(stored.values, originalText: before, scope: scope, session)
-        if edited.values == stored.values {
+        if confirmed || undo { return try await session.resolveUnconfirmedChange(of: place, keeping: confirmed) }
+        var rollback: AutoRollbackConfigChange?
+        if let confirm { rollback = try await AutoRollbackConfigChange(confirm, view, session) }
+
+        let current = Draft(stored.values)
+        let proposal = try await editUntilValid(current, scope: place.scope, session)
+        if proposal.values == current.values {
             if !quiet { session.terminal.printLine("Not changed") }
-            session.warnAboutUnconfirmedChange(in: stored.values)
-            return
+            return session.warnAboutUnconfirmedChange(in: current.values)
         }
-        if !quiet { try await showDiff(UnifiedDiff(before, edited.text).diffLines(), session) }
-        // Print the warnings just before the confirmation prompt, so that the operator notices a misspelled setting.
-        // The members would silently ignore it.
-        for warning in await session.warnings(changing: stored.values, to: edited.values, on: view.cluster.members) {
-            session.terminal.printError(warning)
-        }
-        if apply == "-" || replace == "-", !force.isForced {
-            session.terminal.printLine("Use --force option to apply changes")
-            return
-        }
-        if !force.isForced, try await !session.terminal.confirm("Apply these changes?") { return }
-        let written = try await write(edited.values, over: stored, trial, scope, session)
+        guard try await review(proposal, replacing: current, in: view, session) else { return }
+        let written = try await write(proposal.values, over: stored, rollback, place.scope, session)
         session.terminal.printLine("Configuration changed")
-        if let trial {
-            session.terminal.printLine(trial.rollbackNotice(forWritten: written, clusterName: clusterName))
+        if let rollback {
+            session.terminal.printLine(rollback.rollbackNotice(forWritten: written, clusterName: clusterName))
         } else {
             session.warnAboutUnconfirmedChange(in: written)
         }
     }
 
+    /// Shows the effects of a proposal, and returns whether it is to be written.
+    private func review(_ proposal: Draft, replacing current: Draft, in view: ClusterView, _ session: ControlSession)
+        async throws(ControlError) -> Bool
+    {
+        let terminal = session.terminal
+        if !quiet { try await terminal.show(diff: UnifiedDiff(current.text, proposal.text).diffLines()) }
+        for warning in await session.warnings(changing: current.values, to: proposal.values, on: view.cluster.members) {
+            terminal.printError(warning)
+        }
+        if force.isForced { return true }
+        // Standard input cannot supply both a file and the answer.
+        guard apply == "-" || replace == "-" else { return try await terminal.confirm("Apply these changes?") }
+        terminal.printLine("Use --force option to apply changes")
+        return false
+    }
+
     /// Applies the edits and returns the dynamic configuration once it is valid. If an editor is used and validation
     /// fails, the operator can reopen the editor with the same text.
-    private func editUntilValid(
-        _ values: JSONObject, originalText before: String, scope: String, _ session: ControlSession
-    ) async throws(ControlError) -> (values: JSONObject, text: String) {
-        var edited = try await applyChanges(to: values, originalText: before, scope: scope, session)
+    private func editUntilValid(_ current: Draft, scope: String, _ session: ControlSession) async throws(ControlError)
+        -> Draft
+    {
+        let values = current.values
+        var edited =
+            usesEditor
+            ? try await editUntilParsed(current.text, scope: scope, session) : Draft(try applyingOptions(to: values))
         while true {
             var problems = DynamicSettings.newErrors(in: edited.values, replacing: values)
             problems += DynamicSettings.recordProblem(in: edited.values, replacing: values).map { [$0] } ?? []
@@ -147,27 +152,24 @@ struct EditConfigCommand: ControlCommand {
                     .configuration
             else { break }
             stored = fresh
-            values = try await applyChanges(to: fresh.values, originalText: "", scope: scope, session).values
+            values = try applyingOptions(to: fresh.values)
             if values == fresh.values { return values }
         }
         throw .failed("Config modification aborted due to concurrent changes")
     }
 
-    private func applyChanges(
-        to values: JSONObject, originalText before: String, scope: String, _ session: ControlSession
-    ) async throws(ControlError) -> (values: JSONObject, text: String) {
-        let all = pairs + postgresPairs.map { "postgresql.parameters." + $0.drop { $0 == " " } }
-        if usesEditor { return try await editUntilParsed(before, scope: scope, session) }
-        var values = values
+    /// Applies the options in the order of increasing precedence (CTL-106).
+    private func applyingOptions(to stored: JSONObject) throws(ControlError) -> JSONObject {
+        func merging(_ file: String, into base: JSONObject) throws(ControlError) -> JSONObject {
+            try ConfigurationEdit.merge(Self.readFileOrStandardInput(file), source: file, into: base)
+        }
+        var values = stored
         if let replace {
-            let new = try ConfigurationEdit.merge(Self.readFileOrStandardInput(replace), source: replace, into: [:])
-            values = DynamicSettings.preservingRecords(in: new, replacing: values)
+            values = DynamicSettings.preservingRecords(in: try merging(replace, into: [:]), replacing: stored)
         }
-        if let apply {
-            values = try ConfigurationEdit.merge(Self.readFileOrStandardInput(apply), source: apply, into: values)
-        }
-        values = try ConfigurationEdit.apply(all, to: values)
-        return (values, YAML.text(.object(values)))
+        if let apply { values = try merging(apply, into: values) }
+        let parameters = postgresPairs.map { "postgresql.parameters.\($0.drop { $0 == " " })" }
+        return try ConfigurationEdit.apply(pairs + parameters, to: values)
     }
 
     static func readFileOrStandardInput(_ path: String) throws(ControlError) -> [UInt8] {
@@ -183,13 +185,13 @@ struct EditConfigCommand: ControlCommand {
     /// same text.
     private func editUntilParsed(
         _ before: String, scope: String, _ session: ControlSession
-    ) async throws(ControlError) -> (JSONObject, String) {
+    ) async throws(ControlError) -> Draft {
         var text = before
         while true {
-            text = try await runEditor(on: text, scope: scope)
+            text = try await Editor.edit(text, fileNamePrefix: Self.draftFilePrefix(scope: scope))
             do throws(ControlError) {
                 if let values = try ConfigurationEdit.parseYAML(Array(text.utf8), source: "the edited text").object {
-                    return (values, text)
+                    return Draft(values, text: text)
                 }
                 session.terminal.printError("Error: invalid configuration: expected a YAML mapping")
             } catch { session.terminal.printError(error.message ?? "Error: could not parse the edited configuration") }
@@ -218,60 +220,15 @@ struct EditConfigCommand: ControlCommand {
     private static func draftFilePrefix(scope: String) -> String {
         scope.split(separator: "/", omittingEmptySubsequences: false).joined(separator: "_") + "-config-"
     }
+}
 
-    /// Opens the text in the operator's editor.
-    private func runEditor(on before: String, scope: String) async throws(ControlError) -> String {
-        let environment = ProcessEnvironment.readForChildProcesses()
-        let named = environment["EDITOR"].flatMap { $0.isEmpty ? nil : $0 }
-        let found =
-            named ?? ["editor", "vi"].lazy.compactMap { InteractiveProgram.find($0, environment)?.string }.first
-        guard let editor = found else {
-            throw .failed("EDITOR environment variable is not set. editor or vi are not available")
-        }
-        // `EDITOR` can be a path with spaces or a command with options (`code --wait`).
-        let words =
-            InteractiveProgram.find(editor, environment) == nil
-            ? editor.split(separator: " ").map(String.init) : [editor]
-        guard let program = words.first.flatMap({ InteractiveProgram.find($0, environment) }) else {
-            throw .failed(
-                """
-                could not find editor "\(editor)"
-                HINT: Set the EDITOR environment variable to the name or path of an editor.
-                """
-            )
-        }
-        let file = try ScratchFile(
-            name: Self.draftFilePrefix(scope: scope), suffix: ".yaml", contents: before, environment)
-        defer { file.remove() }
-        let code = try await InteractiveProgram.run(program, words.dropFirst() + [file.path.string], environment)
-        if code != 0 { throw .failed("Editor exited with return code \(code)") }
-        return String(decoding: try Self.readFileOrStandardInput(file.path.string), as: UTF8.self)
-    }
+/// A version of the dynamic configuration, with the YAML text that the operator sees.
+private struct Draft {
+    let values: JSONObject
+    let text: String
 
-    /// Prints the diff. On a terminal, the diff is coloured and shown in a pager. Otherwise it is printed as plain
-    /// text.
-    private func showDiff(_ lines: [String], _ session: ControlSession) async throws(ControlError) {
-        guard session.terminal.isOutputTerminal else {
-            session.terminal.write(lines.map { $0 + "\n" }.joined())
-            return
-        }
-        let environment = ProcessEnvironment.readForChildProcesses()
-        let names = [environment["PAGER"], "less", "more"].compactMap { $0 }
-        guard let pager = names.lazy.compactMap({ InteractiveProgram.find($0, environment) }).first else {
-            throw .failed(
-                "No pager could be found. Either set PAGER environment variable with your pager or install either"
-                    + " \"less\" or \"more\" in the host.")
-        }
-        let text = lines.map { Self.coloured($0) + "\n" }.joined()
-        _ = try await InteractiveProgram.run(pager, pager.fileName == "less" ? ["-FRSX"] : [], environment, input: text)
-    }
-
-    private static func coloured(_ line: String) -> String {
-        switch line.first {
-        case "-": "\u{1B}[31m\(line)\u{1B}[0m"
-        case "+": "\u{1B}[32m\(line)\u{1B}[0m"
-        case "@": "\u{1B}[36m\(line)\u{1B}[0m"
-        default: line
-        }
+    init(_ values: JSONObject, text: String? = nil) {
+        self.values = values
+        self.text = text ?? YAML.text(.object(values))
     }
 }

@@ -16,24 +16,24 @@ struct QueryCommand: ControlCommand {
     @ParentCommand var patronictl: Patronictl
     @Argument(help: .optionalClusterName) var clusterName: String?
     @OptionGroup var group: GroupOption
-    @Option(name: .customLong("format"), help: "Output format (pretty, tsv, json, yaml)")
+    @Option(name: .customLong("format"), help: "Print the result as pretty, tsv, json or yaml")
     var format = "tsv"
-    @Option(name: [.customLong("file"), .customShort("f")], help: "Execute the SQL commands from this file")
+    @Option(name: [.customLong("file"), .customShort("f")], help: "Read the SQL from this file")
     var file: String?
     @Flag(name: .customLong("password"), help: "Prompt for a password")
     var password = false
-    @Option(name: [.customLong("username"), .customShort("U")], help: "Database user name")
+    @Option(name: [.customLong("username"), .customShort("U")], help: "Log in as this PostgreSQL role")
     var username: String?
     @OptionGroup var watch: WatchOptions
     @Option(name: [.customLong("role"), .customShort("r")], help: "Query any member with this role")
     var role: MemberRoleFilter?
-    @Option(name: [.customLong("member"), .customShort("m")], help: "Query a specific member")
+    @Option(name: [.customLong("member"), .customShort("m")], help: "Run the SQL on the member with this name")
     var member: String?
     @Option(name: .customLong("delimiter"), help: "Column delimiter for tsv output")
     var delimiter = "\t"
-    @Option(name: [.customLong("command"), .customShort("c")], help: "SQL commands to execute")
+    @Option(name: [.customLong("command"), .customShort("c")], help: "Run this SQL text")
     var command: String?
-    @Option(name: [.customLong("dbname"), .customShort("d")], help: "Database name to connect to")
+    @Option(name: [.customLong("dbname"), .customShort("d")], help: "Run the SQL in this database")
     var dbname: String?
 
     func execute(_ session: ControlSession) async throws(ControlError) {

@@ -43,6 +43,22 @@ struct ClusterView: Sendable {
         }
     }
 
+    /// The members of all groups that have the role. A replica is any member without the leader lock (CTL-018, CTL-126).
+    func members(_ role: MemberRoleFilter) -> [Member] {
+        groups.flatMap { _, cluster in
+            cluster.members.filter { member in
+                let isLeader = member.name == cluster.leaderName
+                return switch role {
+                case .any: true
+                case .replica, .standby: !isLeader
+                case .leader: isLeader
+                case .primary: isLeader && member.role != .standbyLeader
+                case .standbyLeader: isLeader && member.role != .primary
+                }
+            }
+        }
+    }
+
     /// All members with a REST API, the leader first.
     var membersWithAPILeaderFirst: [Member] {
         let leader = cluster.leaderMember.flatMap { $0.apiURL == nil ? nil : $0 }
