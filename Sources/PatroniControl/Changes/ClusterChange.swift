@@ -21,19 +21,18 @@ extension ChangeCommand {
         for member in change.recipients {
             var step = try await change.firstStep(for: member, session)
             while case .send(let request) = step {
-                let result = await Result.of { () async throws(HTTPFailure) in
-                    try await session.send(
+                let response: HTTPClientResponse
+                do throws(HTTPFailure) {
+                    response = try await session.send(
                         request.method, request.endpoint, to: member, body: request.body, within: request.timeout)
+                } catch {
+                    try change.handle(error, from: member, session)
+                    break
                 }
-                switch result {
-                case .success(let response):
-                    let reply = Reply(member: member, request: request, response: response)
-                    step = try await change.step(after: reply, session)
-                case .failure(let failure):
-                    try change.handle(failure, from: member, session)
-                    step = .nextMember
-                }
+                step = try await change.step(
+                    after: Reply(member: member, request: request, response: response), session)
             }
+            if case .report(let line) = step { session.terminal.printLine(line) }
             if case .finish = step { return }
         }
         try await change.conclude(session)
@@ -61,10 +60,22 @@ extension ClusterChange {
     func conclude(_ session: ControlSession) async throws(ControlError) {}
 }
 
+/// A change that has no state, and that requires a response from every recipient.
+struct MemberAction: ClusterChange {
+    let recipients: [Member]
+    let first: (Member) -> ChangeStep
+    let next: (Reply) -> ChangeStep
+
+    func firstStep(for member: Member, _ session: ControlSession) -> ChangeStep { first(member) }
+    func step(after reply: Reply, _ session: ControlSession) -> ChangeStep { next(reply) }
+}
+
 enum ChangeStep {
     /// Sends a request to the current member.
     case send(MemberRequest)
     case nextMember
+    /// Prints the current member's result, and continues with the next member.
+    case report(String)
     /// Ends the command without contacting the remaining members.
     case finish
 }
@@ -74,6 +85,8 @@ struct MemberRequest {
     var endpoint: String
     var body: JSONObject?
     var timeout = Duration.seconds(30)
+
+    static let cancelRestart = Self(method: .delete, endpoint: "restart")
 }
 
 /// A member's response to a request. A refusal is printed, but does not by itself fail the command (CTL-117).

@@ -7,31 +7,78 @@ import PatroniHTTP
 import PatroniSupport
 
 struct Handover: ClusterChange {
+    /// The cluster, or one group of a Citus cluster.
     let view: ClusterView
-    let order: FailoverRequest
+    /// The leader that steps down in a switchover. It is nil in a failover.
+    var leader: MemberName?
+    var schedule: ScheduledTime?
+    private let site: Site?
+    private var candidate: Member?
     /// The candidate as the operator entered it. The REST API receives an empty name as such, and not as null.
-    let candidateText: String?
-    /// The value of `--site`, which ``order`` omits if it has a candidate.
-    let site: Site?
+    private var candidateText: String?
 
+    var order: FailoverRequest {
+        FailoverRequest(leader: leader, candidate: candidate?.name, scheduledAt: schedule, site: site)
+    }
+    var recipients: [Member] { view.cluster.member(view.leaderName ?? candidate?.name).map { [$0] } ?? [] }
     private var operation: String { order.isSwitchover ? "switchover" : "failover" }
 
-    var recipients: [Member] { view.cluster.member(view.leaderName ?? order.candidate).map { [$0] } ?? [] }
+    /// Reads and shows the cluster, and checks the options against it.
+    init(of clusterName: String?, group: GroupOption, candidate: String?, site: String?, _ dialogue: Dialogue)
+        async throws(ControlError)
+    {
+        let session = dialogue.session
+        let scope = try session.resolveScope(clusterName)
+        if candidate != nil, site != nil { throw .failed("--candidate and --site are mutually exclusive options") }
+        var view = try await session.readCluster(scope: scope, group: group.number)
+        session.showMembers(view, heading: "Current cluster topology\n")
+        while case .allGroups = view.groupSelection {
+            if dialogue.isForced { throw .failed(GroupOption.missingGroupMessage) }
+            let answer = try await session.terminal.prompt("Citus group")
+            if let number = Int(answer) {
+                view = try await session.readCluster(scope: scope, group: number)
+            } else {
+                session.terminal.printLine("Error: '\(answer)' is not a valid integer.")
+            }
+        }
+        if let site, !view.cluster.sites.contains(where: { $0.text == site }) {
+            throw .failed("Site \(site) does not exist in cluster \(scope)")
+        }
+        self.view = view
+        self.site = Site(named: site)
+        candidateText = candidate
+    }
+
+    /// Prompts for a candidate unless there is one, and returns that member, or nil if the operator names none.
+    mutating func chooseCandidate(_ dialogue: Dialogue) async throws(ControlError) -> Member? {
+        let eligible = view.members(.replica).filter { $0.isEligibleForPromotion && (site == nil || $0.site == site) }
+        if eligible.isEmpty { throw .failed("No candidates found to \(operation) to") }
+        let names = JSON.array(eligible.map(\.name).sorted().map { .string($0.text) })
+        candidateText = try await dialogue.value(of: candidateText, orAsk: "Candidate \(names.pythonText)")
+        guard let name = candidateText, !name.isEmpty else { return nil }
+        candidate = eligible.first { $0.name.text == name }
+        if let candidate { return candidate }
+        if name == view.leaderName?.text {
+            throw .failed("Member \(name) is already the leader of cluster \(view.scope)")
+        }
+        let place = (site.map { "site \($0) of " } ?? "") + "cluster \(view.scope)"
+        throw .failed("Member \(name) does not exist in \(place) or is tagged as nofailover")
+    }
 
     func confirm(_ dialogue: Dialogue) async throws(ControlError) {
         let demotion = view.leaderName.map { ", demoting current leader \($0)" } ?? ""
         let action =
-            order.scheduledAt.map { "schedule \(operation) of cluster \(view.scope) at \($0.iso8601Text)" }
+            schedule.map { "schedule \(operation) of cluster \(view.scope) at \($0.iso8601Text)" }
             ?? "\(operation) cluster \(view.scope)"
         try await dialogue.confirm(
             "Are you sure you want to \(action)\(demotion)?",
-            else: order.scheduledAt == nil ? "Aborting \(operation)" : "Aborting scheduled \(operation)")
+            else: schedule == nil ? "Aborting \(operation)" : "Aborting scheduled \(operation)")
     }
 
     func firstStep(for member: Member, _ session: ControlSession) -> ChangeStep {
         var body: JSONObject = ["candidate": JSON(candidateText)]
-        body["leader"] = order.leader.map { .string($0.text) }
-        body["scheduled_at"] = order.scheduledAt.map { .string($0.iso8601Text) }
+        body["leader"] = leader.map { .string($0.text) }
+        body["scheduled_at"] = schedule.map { .string($0.iso8601Text) }
         body["site"] = order.site.map { .string($0.text) }
         return .send(MemberRequest(method: .post, endpoint: operation, body: body, timeout: .seconds(600)))
     }
@@ -84,55 +131,5 @@ struct Handover: ClusterChange {
             text == "candidate name does not match with sync_standby" || site != nil && text.hasSuffix("sync_standby")
         guard requiresStandby, !standbys.isEmpty else { return nil }
         return "HINT: The candidate must be a synchronous standby: \(standbys.joined(separator: ", "))"
-    }
-}
-
-/// The members to which a handover can move the leader lock.
-struct HandoverCandidates {
-    let view: ClusterView
-    let site: Site?
-    private let option: String?
-    private let dialogue: Dialogue
-
-    /// Reads and shows the cluster. In a Citus cluster, ``view`` is a single group.
-    init(clusterName: String?, group: GroupOption, candidate: String?, site: String?, _ dialogue: Dialogue)
-        async throws(ControlError)
-    {
-        let session = dialogue.session
-        let scope = try session.resolveScope(clusterName)
-        if candidate != nil, site != nil { throw .failed("--candidate and --site are mutually exclusive options") }
-        var view = try await session.readCluster(scope: scope, group: group.number)
-        session.showMembers(view, heading: "Current cluster topology\n")
-        while case .allGroups = view.groupSelection {
-            if dialogue.isForced { throw .failed(GroupOption.missingGroupMessage) }
-            let answer = try await session.terminal.prompt("Citus group")
-            if let number = Int(answer) {
-                view = try await session.readCluster(scope: scope, group: number)
-            } else {
-                session.terminal.printLine("Error: '\(answer)' is not a valid integer.")
-            }
-        }
-        if let site, !view.cluster.sites.contains(where: { $0.text == site }) {
-            throw .failed("Site \(site) does not exist in cluster \(scope)")
-        }
-        self.view = view
-        self.site = Site(named: site)
-        self.dialogue = dialogue
-        option = candidate
-    }
-
-    /// Returns the operator's choice as entered, and the member that it names unless it is absent or empty.
-    func choose(for operation: String) async throws(ControlError) -> (text: String?, member: Member?) {
-        let eligible = view.members(.replica).filter { $0.isEligibleForPromotion && (site == nil || $0.site == site) }
-        if eligible.isEmpty { throw .failed("No candidates found to \(operation) to") }
-        let names = JSON.array(eligible.map(\.name).sorted().map { .string($0.text) })
-        let text = try await dialogue.value(of: option, orAsk: "Candidate \(names.pythonText)")
-        guard let name = text, !name.isEmpty else { return (text, nil) }
-        if let member = eligible.first(where: { $0.name.text == name }) { return (text, member) }
-        if name == view.leaderName?.text {
-            throw .failed("Member \(name) is already the leader of cluster \(view.scope)")
-        }
-        let place = (site.map { "site \($0) of " } ?? "") + "cluster \(view.scope)"
-        throw .failed("Member \(name) does not exist in \(place) or is tagged as nofailover")
     }
 }

@@ -32,7 +32,7 @@ struct DemoteClusterCommand: ChangeCommand {
         guard StandbyClusterSource(section) != nil else {
             throw .failed("At least --host, --port or --restore-command should be specified")
         }
-        return try await ClusterRoleChange(of: clusterName, to: .standby(section), Dialogue(session, force))
+        return try await ClusterRoleChange(of: clusterName, section: .object(section), Dialogue(session, force))
     }
 }
 
@@ -45,55 +45,42 @@ struct PromoteClusterCommand: ChangeCommand {
     @OptionGroup var force: ForceOption
 
     func plan(_ session: ControlSession) async throws(ControlError) -> (any ClusterChange)? {
-        try await ClusterRoleChange(of: clusterName, to: .primary, Dialogue(session, force))
-    }
-}
-
-/// The role that a cluster is to have, and the words for the change to it.
-private struct ClusterRole {
-    /// The `standby_cluster` section of the dynamic configuration.
-    let section: JSON
-    let leaderRole: MemberRole
-    let verb: String
-    let noun: String
-
-    static let primary = Self(section: .null, leaderRole: .primary, verb: "promote", noun: "promotion")
-
-    static func standby(_ section: JSONObject) -> Self {
-        Self(section: .object(section), leaderRole: .standbyLeader, verb: "demote", noun: "demotion")
+        try await ClusterRoleChange(of: clusterName, section: .null, Dialogue(session, force))
     }
 }
 
 private struct ClusterRoleChange: ClusterChange {
     let view: ClusterView
-    let goal: ClusterRole
+    /// The new `standby_cluster` section of the dynamic configuration, which is null for a promotion.
+    let section: JSON
 
+    private var isDemotion: Bool { !section.isNull }
+    private var leaderRole: MemberRole { isDemotion ? .standbyLeader : .primary }
+    private var verb: String { isDemotion ? "demote" : "promote" }
     var recipients: [Member] { view.cluster.leaderMember.map { [$0] } ?? [] }
 
-    init(of clusterName: String?, to goal: ClusterRole, _ dialogue: Dialogue) async throws(ControlError) {
+    init(of clusterName: String?, section: JSON, _ dialogue: Dialogue) async throws(ControlError) {
         let session = dialogue.session
-        let view = try await session.readCluster(scope: session.resolveScope(clusterName), group: nil)
-        if view.leaderName == nil { throw .failed("Cluster has no leader, \(goal.noun) is not possible") }
-        if view.cluster.leaderMember?.role == goal.leaderRole {
-            throw .failed("Cluster is already in the required state")
-        }
+        view = try await session.readCluster(scope: session.resolveScope(clusterName), group: nil)
+        self.section = section
+        let noun = isDemotion ? "demotion" : "promotion"
+        if view.leaderName == nil { throw .failed("Cluster has no leader, \(noun) is not possible") }
+        if view.cluster.leaderMember?.role == leaderRole { throw .failed("Cluster is already in the required state") }
         session.terminal.printLine("Current cluster topology")
         session.showMembers(view)
         try await dialogue.confirm(
-            "Are you sure you want to \(goal.verb) \(view.scope) cluster?", else: "Aborted cluster \(goal.noun)")
-        self.view = view
-        self.goal = goal
+            "Are you sure you want to \(verb) \(view.scope) cluster?", else: "Aborted cluster \(noun)")
     }
 
     func firstStep(for member: Member, _ session: ControlSession) -> ChangeStep {
-        .send(MemberRequest(method: .patch, endpoint: "config", body: ["standby_cluster": goal.section]))
+        .send(MemberRequest(method: .patch, endpoint: "config", body: ["standby_cluster": section]))
     }
 
     func step(after reply: Reply, _ session: ControlSession) async throws(ControlError) -> ChangeStep {
         guard reply.status == 200 else { throw error(because: "/config PATCH \(reply.details)") }
         let last = try await session.poll(view) { cluster in
             let progress = progress(of: cluster)
-            session.printTimestamped(progress ?? "cluster is successfully \(goal.verb)d", digits: 0)
+            session.printTimestamped(progress ?? "cluster is successfully \(verb)d", digits: 0)
             return progress == nil
         }
         session.showMembers(last)
@@ -109,15 +96,14 @@ private struct ClusterRoleChange: ClusterChange {
     }
 
     private func error(because reason: String) -> ControlError {
-        .failed("Failed to \(goal.verb) \(view.scope) cluster: \(reason)")
+        .failed("Failed to \(verb) \(view.scope) cluster: \(reason)")
     }
 
     /// Describes the state of an incomplete change, and returns nil for a complete one. A demotion stops the former
     /// leader's PostgreSQL, so it is complete only when that member is running again.
     private func progress(of cluster: Cluster) -> String? {
-        let isDemotion = goal.leaderRole == .standbyLeader
         let (leader, former) = (cluster.leaderMember, cluster.member(view.leaderName))
-        if leader?.role == goal.leaderRole, leader?.state == .running, !isDemotion || former?.state == .running {
+        if leader?.role == leaderRole, leader?.state == .running, !isDemotion || former?.state == .running {
             return nil
         }
         var fields = [

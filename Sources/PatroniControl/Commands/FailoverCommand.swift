@@ -22,10 +22,9 @@ struct FailoverCommand: ChangeCommand {
 
     func plan(_ session: ControlSession) async throws(ControlError) -> (any ClusterChange)? {
         let dialogue = Dialogue(session, force)
-        let candidates = try await HandoverCandidates(
-            clusterName: clusterName, group: group, candidate: candidate, site: site, dialogue)
-        let (view, sync) = (candidates.view, candidates.view.cluster.sync)
-        guard let member = try await candidates.choose(for: "failover").member else {
+        var handover = try await Handover(of: clusterName, group: group, candidate: candidate, site: site, dialogue)
+        let (view, sync) = (handover.view, handover.view.cluster.sync)
+        guard let member = try await handover.chooseCandidate(dialogue) else {
             throw .failed("Failover could be performed only to a specific candidate")
         }
         for warning in FailoverRisks(promoting: member, in: view.cluster).warnings {
@@ -35,8 +34,6 @@ struct FailoverCommand: ChangeCommand {
             try await dialogue.confirm(
                 "Are you sure you want to failover to the asynchronous node \(member.name)?", else: "Aborting failover")
         }
-        let order = FailoverRequest(leader: nil, candidate: member.name)
-        let handover = Handover(view: view, order: order, candidateText: member.name.text, site: candidates.site)
         try await handover.confirm(dialogue)
         return handover
     }
@@ -62,30 +59,27 @@ struct SwitchoverCommand: ChangeCommand {
 
     func plan(_ session: ControlSession) async throws(ControlError) -> (any ClusterChange)? {
         let dialogue = Dialogue(session, force)
-        let candidates = try await HandoverCandidates(
-            clusterName: clusterName, group: group, candidate: candidate, site: site, dialogue)
-        let view = candidates.view
-        let holder = try await verifiedLeader(of: view, dialogue)
-        let choice = try await candidates.choose(for: "switchover")
-        var order = FailoverRequest(leader: holder, candidate: choice.member?.name, site: candidates.site)
+        var handover = try await Handover(of: clusterName, group: group, candidate: candidate, site: site, dialogue)
+        let view = handover.view
+        handover.leader = try await verifiedLeader(of: view, dialogue)
+        let member = try await handover.chooseCandidate(dialogue)
         // A leader that does not support sites would switch over to any site (NEXT-045).
-        if order.site != nil, view.cluster.leaderMember?.site == nil {
+        if member == nil, site != nil, view.cluster.leaderMember?.site == nil {
             throw .failed(
                 """
                 cannot switch over by site: the leader has no site, so it might not support sites
                 HINT: Use --candidate instead.
                 """)
         }
-        for finding in await session.handoverWarnings(for: order, in: view.cluster, view.settings) {
+        for finding in await session.handoverWarnings(for: handover.order, in: view.cluster, view.settings) {
             session.terminal.printError("WARNING: \(finding.multilineText)")
         }
-        order.scheduledAt = try await dialogue.schedule(from: scheduled) {
+        handover.schedule = try await dialogue.schedule(from: scheduled) {
             "When should the switchover take place (e.g. \($0) ) "
         }
-        if order.scheduledAt != nil, view.settings.isPaused {
+        if handover.schedule != nil, view.settings.isPaused {
             throw .failed("Can't schedule switchover in the paused state")
         }
-        let handover = Handover(view: view, order: order, candidateText: choice.text, site: candidates.site)
         try await handover.confirm(dialogue)
         return handover
     }

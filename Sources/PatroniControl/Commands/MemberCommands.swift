@@ -22,26 +22,15 @@ struct ReloadCommand: ChangeCommand {
         let view = try await session.readCluster(scope: clusterName, group: group.number)
         let targets = try dialogue.members(of: view, named: memberNames, role: role)
         try await dialogue.confirm("reload", of: targets)
-        return Reload(recipients: targets, loopWait: view.settings.loopWait)
-    }
-}
-
-private struct Reload: ClusterChange {
-    let recipients: [Member]
-    let loopWait: Duration
-
-    func firstStep(for member: Member, _ session: ControlSession) -> ChangeStep {
-        .send(MemberRequest(method: .post, endpoint: "reload"))
-    }
-
-    func step(after reply: Reply, _ session: ControlSession) -> ChangeStep {
-        let (name, seconds) = (reply.member.name, loopWait.wholeSeconds)
-        let lines = [
-            200: "No changes to apply on member \(name)",
-            202: "Reload request received for member \(name) and will be processed within \(seconds) seconds",
-        ]
-        session.terminal.printLine(lines[reply.status] ?? reply.failureLine(for: "reload"))
-        return .nextMember
+        let request = MemberRequest(method: .post, endpoint: "reload")
+        return MemberAction(recipients: targets, first: { _ in .send(request) }) { reply in
+            let (name, seconds) = (reply.member.name, view.settings.loopWait.wholeSeconds)
+            let lines = [
+                200: "No changes to apply on member \(name)",
+                202: "Reload request received for member \(name) and will be processed within \(seconds) seconds",
+            ]
+            return .report(lines[reply.status] ?? reply.failureLine(for: "reload"))
+        }
     }
 }
 
@@ -72,29 +61,17 @@ struct FlushCommand: ChangeCommand {
             let dialogue = Dialogue(session, force)
             let targets = try dialogue.members(of: view, named: words.dropLast(), role: role)
             try await dialogue.confirm("flush", of: targets)
-            return RestartCancellation(recipients: targets)
+            return MemberAction(
+                recipients: targets,
+                first: {
+                    $0.scheduledRestart == nil
+                        ? .report("No scheduled restart for member \($0.name)") : .send(.cancelRestart)
+                },
+                next: { .report($0.resultLine(for: "flush scheduled restart")) })
         }
         if view.cluster.failover?.scheduledAt != nil { return SwitchoverCancellation(view: view) }
         session.terminal.printLine("No pending scheduled switchover")
         return nil
-    }
-}
-
-struct RestartCancellation: ClusterChange {
-    static let request = MemberRequest(method: .delete, endpoint: "restart")
-    static let action = "flush scheduled restart"
-
-    let recipients: [Member]
-
-    func firstStep(for member: Member, _ session: ControlSession) -> ChangeStep {
-        if member.scheduledRestart != nil { return .send(Self.request) }
-        session.terminal.printLine("No scheduled restart for member \(member.name)")
-        return .nextMember
-    }
-
-    func step(after reply: Reply, _ session: ControlSession) -> ChangeStep {
-        session.terminal.printLine(reply.resultLine(for: Self.action))
-        return .nextMember
     }
 }
 
@@ -109,10 +86,11 @@ private struct SwitchoverCancellation: ClusterChange {
     }
 
     func step(after reply: Reply, _ session: ControlSession) -> ChangeStep {
-        let finalLine = [200: "Success: \(reply.text)", 404: "Failed: \(reply.text)"][reply.status]
-        session.terminal.printLine(
-            finalLine ?? "Failed: member=\(reply.member.name), status_code=\(reply.status), (\(reply.text))")
-        return finalLine == nil ? .nextMember : .finish
+        guard let result = [200: "Success", 404: "Failed"][reply.status] else {
+            return .report("Failed: member=\(reply.member.name), status_code=\(reply.status), (\(reply.text))")
+        }
+        session.terminal.printLine("\(result): \(reply.text)")
+        return .finish
     }
 
     func handle(_ failure: HTTPFailure, from member: Member, _ session: ControlSession) {

@@ -14,13 +14,6 @@ struct RemoveCommand: ControlCommand {
     @Option(name: [.customLong("format"), .customShort("f")], help: "Output format")
     var format = OutputFormat.pretty
 
-    /// A question whose answer the operator must type exactly.
-    private struct Challenge {
-        let question: String
-        let answer: String
-        let refusal: String
-    }
-
     func execute(_ session: ControlSession) async throws(ControlError) {
         // If the name is a member's, the error below replaces the general hint.
         session.hasCheckedClusterName.withLock { $0 = true }
@@ -35,29 +28,21 @@ struct RemoveCommand: ControlCommand {
                 """)
         }
         session.terminal.write(MemberTable(view: view, layout: .list(format)).text())
-        for challenge in challenges(leader: view.leaderName) {
-            let answer = try await session.terminal.prompt(challenge.question)
-            if answer != challenge.answer { throw .failed(challenge.refusal) }
+        func require(_ answer: String, to question: String, else refusal: String) async throws(ControlError) {
+            if try await session.terminal.prompt(question) != answer { throw .failed(refusal) }
+        }
+        try await require(
+            clusterName, to: "Please confirm the cluster name to remove", else: "Cluster names specified do not match")
+        let phrase = "Yes I am aware"
+        try await require(
+            phrase, to: "You are about to remove all information in DCS for \(clusterName), please type: \"\(phrase)\"",
+            else: "You did not exactly type \"\(phrase)\"")
+        if let leader = view.leaderName {
+            try await require(
+                leader.text, to: "This cluster currently is healthy. Please specify the leader name to continue",
+                else: "You did not specify the current leader of the cluster")
         }
         let dcs = try session.dcsClient(scope: clusterName, group: group.number)
         try session.requireSuccessfulDCSWrite(await dcs.deleteCluster(by: session.deadline(.seconds(30))))
-    }
-
-    private func challenges(leader: MemberName?) -> [Challenge] {
-        let phrase = "Yes I am aware"
-        return [
-            Challenge(
-                question: "Please confirm the cluster name to remove", answer: clusterName,
-                refusal: "Cluster names specified do not match"),
-            Challenge(
-                question:
-                    "You are about to remove all information in DCS for \(clusterName), please type: \"\(phrase)\"",
-                answer: phrase, refusal: "You did not exactly type \"\(phrase)\""),
-            leader.map {
-                Challenge(
-                    question: "This cluster currently is healthy. Please specify the leader name to continue",
-                    answer: $0.text, refusal: "You did not specify the current leader of the cluster")
-            },
-        ].compactMap(\.self)
     }
 }

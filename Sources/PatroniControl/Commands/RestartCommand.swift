@@ -78,10 +78,25 @@ struct RestartCommand: ChangeCommand {
         if schedule != nil, view.settings.isPaused { throw .failed("Can't schedule restart in the paused state") }
         body["schedule"] = schedule.map { .string($0.iso8601Text) }
         body["timeout"] = timeout.map(JSON.string)
-        return Restart(
-            recipients: targets,
-            request: MemberRequest(method: .post, endpoint: "restart", body: body, timeout: .seconds(3600)),
-            replacesSchedule: schedule != nil && force.isForced)
+        let request = MemberRequest(method: .post, endpoint: "restart", body: body, timeout: .seconds(3600))
+        // A member accepts only one scheduled restart, so `--force` cancels an existing one first (CTL-039).
+        let replacesSchedule = schedule != nil && force.isForced
+        return MemberAction(recipients: targets) { member in
+            .send(replacesSchedule && member.scheduledRestart != nil ? .cancelRestart : request)
+        } next: { reply in
+            if reply.request.method == .post { return .report(Self.resultLine(for: reply)) }
+            if reply.isRefusal { session.terminal.printLine(reply.failureLine(for: "flush scheduled restart")) }
+            return .send(request)
+        }
+    }
+
+    private static func resultLine(for reply: Reply) -> String {
+        switch reply.status {
+        case 200: "Success: restart on member \(reply.member.name)"
+        case 202: "Success: restart scheduled on member \(reply.member.name)"
+        case 409: "Failed: another restart is already scheduled on member \(reply.member.name)"
+        default: reply.resultLine(for: "restart")
+        }
     }
 
     /// Returns why `text` is not a PostgreSQL version, or nil if it is one. Versions before 10 have three parts.
@@ -126,30 +141,5 @@ struct RestartCommand: ChangeCommand {
             restart.timeout = .seconds(seconds)
         }
         return restart
-    }
-}
-
-private struct Restart: ClusterChange {
-    let recipients: [Member]
-    let request: MemberRequest
-    /// Whether a member's scheduled restart is cancelled first. A member accepts only one at a time.
-    let replacesSchedule: Bool
-
-    func firstStep(for member: Member, _ session: ControlSession) -> ChangeStep {
-        .send(replacesSchedule && member.scheduledRestart != nil ? RestartCancellation.request : request)
-    }
-
-    func step(after reply: Reply, _ session: ControlSession) -> ChangeStep {
-        if reply.request.method == .delete {
-            if reply.isRefusal { session.terminal.printLine(reply.failureLine(for: RestartCancellation.action)) }
-            return .send(request)
-        }
-        let results = [
-            200: "Success: restart", 202: "Success: restart scheduled",
-            409: "Failed: another restart is already scheduled",
-        ]
-        session.terminal.printLine(
-            results[reply.status].map { "\($0) on member \(reply.member.name)" } ?? reply.resultLine(for: "restart"))
-        return .nextMember
     }
 }

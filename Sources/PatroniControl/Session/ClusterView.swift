@@ -43,7 +43,7 @@ struct ClusterView: Sendable {
         }
     }
 
-    /// The members of all groups that have the role. A replica is any member without the leader lock (CTL-018, CTL-126).
+    /// The members with the role, from all groups. A replica is any member without the leader lock (CTL-018, CTL-126).
     func members(_ role: MemberRoleFilter) -> [Member] {
         groups.flatMap { _, cluster in
             cluster.members.filter { member in
