@@ -89,6 +89,30 @@ import Testing
         #expect(try YAML.parse(Self.golden) == Self.value)
     }
 
+    @Test(arguments: [
+        "0x_", "0b_", "-0x1FFFFFFFFFFFFFFFF", "07777777777777777777777777", "99999999999999999999:30",
+        "099999999999999999999:30.5", "2026-1-2 3:04:05",
+    ])
+    func `strings that other readers take for numbers or times are quoted`(text: String) {
+        #expect(YAML.text([.string(text)]) == "- '\(text)'\n")
+    }
+
+    @Test(arguments: [
+        "", "<<", "null", "\0", "a\r\nb", "a\u{85}b", "a\u{2028} b", "\u{FEFF}", "\u{1F418}", "a \n b\n\n", "--- a",
+        "? ",
+        "'\"\\", "{a: [b]}", String(repeating: "long  key ", count: 60),
+    ])
+    func `unusual strings survive as keys and values`(text: String) throws {
+        let value = JSON.object(JSONObject([(text, JSON.array([.string(text)]))]))
+        for style in [YAML.Style.block, .flow] { #expect(try YAML.parse(YAML.text(value, style: style)) == value) }
+    }
+
+    @Test func `doubles remain doubles, and keys are sorted by code point`() {
+        let doubles: JSON = [2.0, 1e-5, -1.5e300, .double(-.infinity), .double(.nan)]
+        #expect(YAML.text(doubles, style: .flow) == "[2.0, 1.0e-05, -1.5e+300, -.inf, .nan]\n")
+        #expect(YAML.text(["f": 1, "e\u{301}": 2, "Z": [:]]) == "Z: {}\ne\u{301}: 2\nf: 1\n")
+    }
+
     static let words: [(String, JSON)] = [
         ("on", true), ("Off", false), ("yes", true), ("NO", false), ("y", "y"), ("null", nil), ("~", nil), ("", nil),
         ("0644", 420), ("0o17", "0o17"), ("08", "08"), ("0x1F", 31), ("0b11", 3), ("1_000", 1000), ("-5", -5),

@@ -19,15 +19,13 @@ enum YAMLScalar {
         }
     }
 
-    /// Returns whether `text` is a date, `<<` or `=`. PyYAML quotes these strings, because unquoted they have a special
-    /// meaning in YAML.
-    static func isTimestampOrSpecialKey(_ text: String) -> Bool {
-        if text == "<<" || text == "=" { return true }
-        let bytes = Array(text.utf8)
-        guard bytes.count >= 8, bytes[0..<4].allSatisfy(digits.contains), bytes[4] == UInt8(ascii: "-") else {
-            return false
-        }
-        return isTimestamp(text)
+    /// Returns whether a YAML 1.1 reader can take the unquoted text for something other than a string. This includes
+    /// forms that ``resolve(_:)`` leaves as strings: `<<`, `=`, dates, and numbers that do not fit in 64 bits.
+    static func needsQuotesToRemainString(_ text: String) -> Bool {
+        if resolve(text).string == nil || text == "<<" || text == "=" { return true }
+        guard let first = text.utf8.first, digits.contains(first) || "+-".utf8.contains(first) else { return false }
+        return isTimestamp(text) || text.wholeMatch(of: #/[-+]?0(b[01_]+|[0-7_]+|x[0-9a-fA-F_]+)/#) != nil
+            || text.wholeMatch(of: #/[-+]?([1-9]|0(?=.*\.))[0-9_]*(:[0-5]?[0-9])+(\.[0-9_]*)?/#) != nil
     }
 
     /// Returns whether the text is a YAML 1.1 date such as `2026-11-21`, optionally with a time.

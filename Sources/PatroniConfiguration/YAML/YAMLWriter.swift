@@ -1,345 +1,99 @@
-// Writes YAML that is byte for byte identical to the output of PyYAML's safe_dump, because administrators compare and
-// edit that output.
+// Writes JSON values as YAML 1.1 with libyaml's emitter (CTL-070).
 
+import CYAML
 import PatroniSupport
 
 extension YAML {
-    package enum Style: Sendable {
-        /// YAML block style, with one line per entry.
-        case block
-        /// YAML flow style, such as `{a: 1, b: [2, 3]}`. The output is one line unless it exceeds the line width.
-        case flow
-    }
+    package enum Style: Sendable { case block, flow }
 
-    /// Serializes `value` with sorted keys and lines folded after column 200. The result ends with a newline.
+    /// Returns a document with sorted keys and no markers, so that the texts of mappings can be concatenated. It ends
+    /// with one line feed.
     package static func text(_ value: JSON, style: Style = .block) -> String {
-        var writer = YAMLWriter(rootStyle: style)
-        return writer.serializeDocument(value)
+        var bytes: [UInt8] = []
+        withUnsafeMutablePointer(to: &bytes) { YAMLEventWriter(output: $0, style: style).write(document: value) }
+        return String(decoding: bytes, as: UTF8.self)
     }
 }
 
-private struct YAMLWriter {
-    static let maximumLineWidth = 200
+/// Owns libyaml's emitter, which decides the layout and adds the quotes that the syntax requires.
+private final class YAMLEventWriter {
+    private let emitter = UnsafeMutablePointer<yaml_emitter_t>.allocate(capacity: 1)
+    private let isFlow: Bool
 
-    let rootStyle: YAML.Style
-    private var output = ""
-    private var column = 0
-
-    init(rootStyle: YAML.Style) { self.rootStyle = rootStyle }
-
-    mutating func serializeDocument(_ value: JSON) -> String {
-        writeNode(value, indent: 0, isFlow: rootStyle == .flow)
-        if !value.isContainer, !output.hasSuffix("'"), !output.hasSuffix("\"") { output += "\n..." }
-        return output + "\n"
+    init(output: UnsafeMutablePointer<[UInt8]>, style: YAML.Style) {
+        isFlow = style == .flow
+        yaml_emitter_initialize(emitter)
+        yaml_emitter_set_unicode(emitter, 1)
+        yaml_emitter_set_width(emitter, 200)
+        yaml_emitter_set_output(
+            emitter,
+            { output, bytes, count in
+                output?.assumingMemoryBound(to: [UInt8].self).pointee += UnsafeBufferPointer(start: bytes, count: count)
+                return 1
+            }, output)
     }
 
-    private mutating func write(_ text: String) {
-        output += text
-        column += text.unicodeScalars.count
+    deinit {
+        yaml_emitter_delete(emitter)
+        emitter.deallocate()
     }
 
-    private mutating func breakLine(indent: Int) {
-        output += "\n" + String(repeating: " ", count: indent)
-        column = indent
+    func write(document: JSON) {
+        emit { yaml_stream_start_event_initialize($0, YAML_UTF8_ENCODING) }
+        emit { yaml_document_start_event_initialize($0, nil, nil, nil, 1) }
+        write(document)
+        // The end of the document flushes the output.
+        emit { yaml_document_end_event_initialize($0, 1) }
     }
 
-    private func sorted(_ object: JSONObject) -> [(key: String, value: JSON)] {
-        object.pairs.sorted { left, right in
-            left.key.unicodeScalars.lexicographicallyPrecedes(right.key.unicodeScalars) { $0.value < $1.value }
-        }
-    }
-
-    /// Writes a value at the current position. `indent` is the column of its entries.
-    private mutating func writeNode(_ value: JSON, indent: Int, isFlow: Bool) {
+    private func write(_ value: JSON) {
         switch value {
-        case .object(let object):
-            if object.isEmpty { return write("{}") }
-            if isFlow { writeFlowMapping(object, indent: indent) } else { writeBlockMapping(object, indent: indent) }
+        case .null: write(scalar: "null")
+        case .bool(let flag): write(scalar: String(flag))
+        case .int(let number): write(scalar: String(number))
+        case .double(let number): write(scalar: Self.text(of: number))
+        case .string(let text): write(scalar: text, Self.style(of: text))
         case .array(let items):
-            if items.isEmpty { return write("[]") }
-            if isFlow { writeFlowSequence(items, indent: indent) } else { writeBlockSequence(items, indent: indent) }
-        default: writeScalar(value, indent: isFlow ? indent + 2 : indent, isKey: false, isFlow: isFlow)
-        }
-    }
-
-    // MARK: Block style
-
-    private mutating func writeBlockMapping(_ object: JSONObject, indent: Int) {
-        for (index, pair) in sorted(object).enumerated() {
-            if index > 0 { breakLine(indent: indent) }
-            if writeKey(pair.key, indent: indent, isFlow: false) {
-                breakLine(indent: indent)
-                write(": ")
-                writeNode(pair.value, indent: indent + 2, isFlow: false)
-                continue
+            let style = isFlow ? YAML_FLOW_SEQUENCE_STYLE : YAML_BLOCK_SEQUENCE_STYLE
+            emit { yaml_sequence_start_event_initialize($0, nil, nil, 1, style) }
+            for item in items { write(item) }
+            emit(yaml_sequence_end_event_initialize)
+        case .object(let object):
+            let style = isFlow ? YAML_FLOW_MAPPING_STYLE : YAML_BLOCK_MAPPING_STYLE
+            emit { yaml_mapping_start_event_initialize($0, nil, nil, 1, style) }
+            for pair in object.pairs.sorted(by: { $0.key.utf8.lexicographicallyPrecedes($1.key.utf8) }) {
+                write(.string(pair.key))
+                write(pair.value)
             }
-            write(":")
-            switch pair.value {
-            case .object(let inner) where !inner.isEmpty:
-                breakLine(indent: indent + 2)
-                writeNode(pair.value, indent: indent + 2, isFlow: false)
-            case .array(let items) where !items.isEmpty:
-                breakLine(indent: indent)
-                writeNode(pair.value, indent: indent, isFlow: false)
-            default:
-                write(" ")
-                writeNode(pair.value, indent: indent + 2, isFlow: false)
-            }
+            emit(yaml_mapping_end_event_initialize)
         }
     }
 
-    private mutating func writeBlockSequence(_ items: [JSON], indent: Int) {
-        for (index, item) in items.enumerated() {
-            if index > 0 { breakLine(indent: indent) }
-            write("- ")
-            writeNode(item, indent: indent + 2, isFlow: false)
+    private func write(scalar: String, _ style: yaml_scalar_style_t = YAML_PLAIN_SCALAR_STYLE) {
+        // libyaml requires a valid pointer even for an empty scalar.
+        var bytes = Array(scalar.utf8) + [0]
+        emit { yaml_scalar_event_initialize($0, nil, nil, &bytes, Int32(scalar.utf8.count), 1, 1, style) }
+    }
+
+    private func emit(_ initialize: (UnsafeMutablePointer<yaml_event_t>?) -> Int32) {
+        var event = yaml_event_t()
+        // The events are well-formed UTF-8 in a valid order, so only an allocation can fail.
+        let isWritten = initialize(&event) == 1 && yaml_emitter_emit(emitter, &event) == 1
+        precondition(isWritten, "could not write YAML: out of memory")
+    }
+
+    private static func style(of text: String) -> yaml_scalar_style_t {
+        // YAML 1.1 treats these characters as line breaks, and only an escape preserves them for every reader.
+        if text.unicodeScalars.contains(where: { $0 == "\u{85}" || $0 == "\u{2028}" || $0 == "\u{2029}" }) {
+            return YAML_DOUBLE_QUOTED_SCALAR_STYLE
         }
+        return YAMLScalar.needsQuotesToRemainString(text) ? YAML_SINGLE_QUOTED_SCALAR_STYLE : YAML_PLAIN_SCALAR_STYLE
     }
 
-    /// Writes a key. Returns whether it is a complex key, whose value goes on a separate line.
-    private mutating func writeKey(_ text: String, indent: Int, isFlow: Bool) -> Bool {
-        let scalars = text.unicodeScalars
-        let isComplex = scalars.isEmpty || scalars.count > 122 || scalars.contains(where: \.isYAMLBreak)
-        if isComplex { write("? ") }
-        writeScalar(.string(text), indent: indent + 2, isKey: !isComplex, isFlow: isFlow)
-        return isComplex
+    private static func text(of number: Double) -> String {
+        guard number.isFinite else { return number.isNaN ? ".nan" : number < 0 ? "-.inf" : ".inf" }
+        // YAML 1.1 reads `1e+16` as a string, because it has no decimal point.
+        let text = String(number)
+        return text.contains(".") ? text : text.replacing("e", with: ".0e")
     }
-
-    // MARK: Flow style
-
-    private mutating func writeFlowMapping(_ object: JSONObject, indent: Int) {
-        write("{")
-        for (index, pair) in sorted(object).enumerated() {
-            writeFlowSeparator(beforeItem: index, indent: indent + 2)
-            if writeKey(pair.key, indent: indent + 2, isFlow: true) {
-                if column > Self.maximumLineWidth { breakLine(indent: indent + 2) } else { write(" ") }
-            }
-            write(": ")
-            writeNode(pair.value, indent: indent + 2, isFlow: true)
-        }
-        write("}")
-    }
-
-    private mutating func writeFlowSequence(_ items: [JSON], indent: Int) {
-        write("[")
-        for (index, item) in items.enumerated() {
-            writeFlowSeparator(beforeItem: index, indent: indent + 2)
-            writeNode(item, indent: indent + 2, isFlow: true)
-        }
-        write("]")
-    }
-
-    private mutating func writeFlowSeparator(beforeItem index: Int, indent: Int) {
-        if index > 0 { write(",") }
-        if column > Self.maximumLineWidth {
-            breakLine(indent: indent)
-        } else if index > 0 {
-            write(" ")
-        }
-    }
-
-    // MARK: Scalars
-
-    private mutating func writeScalar(_ value: JSON, indent: Int, isKey: Bool, isFlow: Bool) {
-        switch value {
-        case .string(let text): writeString(text, indent: indent, isKey: isKey, isFlow: isFlow)
-        case .double(let number): write(Self.text(number))
-        default: write(value.text())
-        }
-    }
-
-    private static func text(_ number: Double) -> String {
-        if number.isNaN { return ".nan" }
-        if number.isInfinite { return number < 0 ? "-.inf" : ".inf" }
-        let text = "\(number)"
-        guard !text.contains("."), let mark = text.firstIndex(of: "e") else { return text }
-        return text[..<mark] + ".0" + text[mark...]
-    }
-
-    private mutating func writeString(_ text: String, indent: Int, isKey: Bool, isFlow: Bool) {
-        let scalars = Array(text.unicodeScalars)
-        let analysis = AllowedScalarStyles(scalars)
-        let isText = YAMLScalar.resolve(text) == .string(text) && !YAMLScalar.isTimestampOrSpecialKey(text)
-        let allowsPlain = isFlow ? analysis.allowsFlowPlain : analysis.allowsBlockPlain
-        if isText, allowsPlain, !(isKey && analysis.isMultiline) {
-            writeFoldedString(scalars, indent: indent, splits: !isKey, quote: nil)
-        } else if analysis.allowsSingleQuoted, !(isKey && analysis.isMultiline) {
-            writeFoldedString(scalars, indent: indent, splits: !isKey, quote: "'")
-        } else {
-            writeDoubleQuoted(scalars, indent: indent, splits: !isKey)
-        }
-    }
-
-    /// Writes a plain or single-quoted string. Lines can be folded at a single space, and a newline in the string
-    /// becomes an empty line.
-    private mutating func writeFoldedString(_ text: [Unicode.Scalar], indent: Int, splits: Bool, quote: String?) {
-        if let quote { write(quote) }
-        var start = 0
-        while start < text.count {
-            let kind = CharacterClass(text[start])
-            var end = start + 1
-            while end < text.count, CharacterClass(text[end]) == kind { end += 1 }
-            switch kind {
-            case .blank:
-                let isInside = quote == nil || start != 0 && end != text.count
-                if end == start + 1, column > Self.maximumLineWidth, splits, isInside {
-                    breakLine(indent: indent)
-                } else {
-                    write(String(repeating: " ", count: end - start))
-                }
-            case .lineBreak:
-                if text[start] == "\n" { output += "\n" }
-                for scalar in text[start..<end] { output.unicodeScalars.append(scalar) }
-                output += String(repeating: " ", count: indent)
-                column = indent
-            case .other:
-                var part = String(String.UnicodeScalarView(text[start..<end]))
-                if let quote {
-                    part = part.split(separator: quote, omittingEmptySubsequences: false).joined(
-                        separator: quote + quote)
-                }
-                write(part)
-            }
-            start = end
-        }
-        if let quote { write(quote) }
-    }
-
-    private enum CharacterClass {
-        case blank, lineBreak, other
-        init(_ scalar: Unicode.Scalar) { self = scalar == " " ? .blank : scalar.isYAMLBreak ? .lineBreak : .other }
-    }
-
-    private mutating func writeDoubleQuoted(_ text: [Unicode.Scalar], indent: Int, splits: Bool) {
-        write("\"")
-        var start = 0
-        func plain(_ range: Range<Int>) -> String { String(String.UnicodeScalarView(text[range])) }
-        for end in 0...text.count {
-            let scalar = end < text.count ? text[end] : nil
-            if scalar.map(\.needsEscape) ?? true {
-                if start < end { write(plain(start..<end)) }
-                start = end
-                if let scalar {
-                    write(scalar.yamlEscape)
-                    start = end + 1
-                }
-            }
-            if 0 < end, end < text.count - 1, scalar == " " || start >= end,
-                column + (end - start) > Self.maximumLineWidth, splits
-            {
-                if start < end { write(plain(start..<end)) }
-                write("\\")
-                if start < end { start = end }
-                breakLine(indent: indent)
-                if text[start] == " " { write("\\") }
-            }
-        }
-        write("\"")
-    }
-}
-
-/// Determines the styles in which a string can be written.
-private struct AllowedScalarStyles {
-    var isMultiline = false
-    var allowsFlowPlain = true
-    var allowsBlockPlain = true
-    var allowsSingleQuoted = true
-
-    init(_ text: [Unicode.Scalar]) {
-        guard let first = text.first, let last = text.last else {
-            allowsFlowPlain = false
-            return
-        }
-        let start = String(String.UnicodeScalarView(text.prefix(3)))
-        if start == "---" || start == "..." { forbidPlain() }
-        var previous: Unicode.Scalar?
-        for (index, scalar) in text.enumerated() {
-            let isFollowedBySpace = index + 1 >= text.count || text[index + 1].isYAMLSpace
-            analyze(scalar, previous: previous, isFollowedBySpace: isFollowedBySpace)
-            if scalar.isYAMLBreak {
-                isMultiline = true
-                if previous == " " { forbidSingleQuoted() }
-            } else if scalar == " ", previous?.isYAMLBreak == true {
-                forbidSingleQuoted()
-            }
-            if !scalar.isYAMLPrintable { forbidSingleQuoted() }
-            previous = scalar
-        }
-        if first == " " || first.isYAMLBreak || last == " " || last.isYAMLBreak || isMultiline { forbidPlain() }
-    }
-
-    private mutating func forbidPlain() {
-        allowsFlowPlain = false
-        allowsBlockPlain = false
-    }
-
-    private mutating func forbidSingleQuoted() {
-        forbidPlain()
-        allowsSingleQuoted = false
-    }
-
-    private mutating func analyze(_ scalar: Unicode.Scalar, previous: Unicode.Scalar?, isFollowedBySpace: Bool) {
-        switch scalar {
-        case "#", ",", "[", "]", "{", "}", "&", "*", "!", "|", ">", "'", "\"", "%", "@", "`":
-            if previous == nil { return forbidPlain() }
-            if scalar == "#", previous?.isYAMLSpace == true { forbidPlain() }
-            if ",[]{}".unicodeScalars.contains(scalar) { allowsFlowPlain = false }
-        case "?":
-            allowsFlowPlain = false
-            if previous == nil, isFollowedBySpace { forbidPlain() }
-        case ":":
-            allowsFlowPlain = false
-            if isFollowedBySpace { forbidPlain() }
-        case "-":
-            if previous == nil, isFollowedBySpace { forbidPlain() }
-        default: break
-        }
-    }
-}
-
-extension Unicode.Scalar {
-    fileprivate var isYAMLBreak: Bool { self == "\n" || self == "\u{85}" || self == "\u{2028}" || self == "\u{2029}" }
-    fileprivate var isYAMLSpace: Bool { self == " " || self == "\t" || self == "\r" || self == "\0" || isYAMLBreak }
-
-    fileprivate var isYAMLPrintable: Bool {
-        switch value {
-        case 0x0A, 0x20...0x7E, 0x85, 0xA0...0xD7FF, 0xE000...0xFFFD, 0x10000..<0x10FFFF: self != "\u{FEFF}"
-        default: false
-        }
-    }
-
-    fileprivate var needsEscape: Bool {
-        switch value {
-        case 0x22, 0x5C, 0x85, 0x2028, 0x2029, 0xFEFF: true
-        case 0x20...0x7E, 0xA0...0xD7FF, 0xE000...0xFFFD: false
-        default: true
-        }
-    }
-
-    fileprivate var yamlEscape: String {
-        switch value {
-        case 0x00: return "\\0"
-        case 0x07: return "\\a"
-        case 0x08: return "\\b"
-        case 0x09: return "\\t"
-        case 0x0A: return "\\n"
-        case 0x0B: return "\\v"
-        case 0x0C: return "\\f"
-        case 0x0D: return "\\r"
-        case 0x1B: return "\\e"
-        case 0x22: return "\\\""
-        case 0x5C: return "\\\\"
-        case 0x85: return "\\N"
-        case 0xA0: return "\\_"
-        case 0x2028: return "\\L"
-        case 0x2029: return "\\P"
-        default:
-            let (letter, digits) = value <= 0xFF ? ("x", 2) : value <= 0xFFFF ? ("u", 4) : ("U", 8)
-            return "\\" + letter + value.zeroPadded(digits, radix: 16, uppercase: true)
-        }
-    }
-}
-
-extension JSON {
-    fileprivate var isContainer: Bool { object != nil || array != nil }
 }
