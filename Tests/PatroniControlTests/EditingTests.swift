@@ -28,9 +28,19 @@ import Testing
         ("a", "b", ["--- ", "+++ ", "@@ -1 +1 @@", "-a", "+b"]),
         ("a\n", "a\nb\n", ["--- ", "+++ ", "@@ -1 +1,2 @@", " a", "+b"]),
         ("a\n", "a\n", []),
+        ("a\n\n", "a", []),
+        ("", "a", ["--- ", "+++ ", "@@ -1 +1 @@", "-", "+a"]),
+        ("a\nb\nc", "x\ny\nc", ["--- ", "+++ ", "@@ -1,3 +1,3 @@", "-a", "-b", "+x", "+y", " c"]),
+        ("\u{E9}", "e\u{301}", ["--- ", "+++ ", "@@ -1 +1 @@", "-\u{E9}", "+e\u{301}"]),
     ])
     func `small differences`(old: String, new: String, lines: [String]) {
         #expect(UnifiedDiff(old, new).diffLines() == lines)
+    }
+
+    @Test(arguments: [(6, ["@@ -1,8 +1,8 @@"]), (7, ["@@ -1,4 +1,4 @@", "@@ -6,4 +6,4 @@"])])
+    func `changes share a hunk if their contexts touch`(distance: Int, headers: [String]) {
+        let between = (1...distance).map { "\($0)\n" }.joined()
+        #expect(UnifiedDiff("a\n\(between)b", "x\n\(between)y").diffLines().filter { $0.hasPrefix("@") } == headers)
     }
 
     static let changes: [([String], JSONObject)] = [
@@ -132,12 +142,9 @@ import Testing
     }
 
     static let addresses: [(String, JSONObject)] = [
+        ("etcd3://192.0.2.7:12379/shop", ["etcd3": ["host": "192.0.2.7:12379"], "namespace": "/shop"]),
+        ("etcd://:4711", ["etcd": ["host": "localhost:4711"]]),
         ("", ["etcd": ["host": "localhost:2379"]]),
-        ("etcd://:2399", ["etcd": ["host": "localhost:2399"]]),
-        (
-            "etcd3://random.com:2399/customnamespace",
-            ["etcd3": ["host": "random.com:2399"], "namespace": "/customnamespace"]
-        ),
         ("here:8500/", ["consul": ["host": "here:8500"]]),
         ("zookeeper://z", ["zookeeper": ["hosts": ["z:2181"]]]),
         ("exhibitor://e", ["exhibitor": ["hosts": ["e"], "port": 8181]]),
@@ -152,7 +159,7 @@ import Testing
         #expect(throws: ControlError.failed("Unknown dcs scheme: foo")) { try DCSURLOption.apply("foo://x", to: [:]) }
     }
 
-    @Test(arguments: [("9.5.2", true), ("10.1", true), ("15", false), ("9.6", false), ("a.b.c", false), ("", false)])
+    @Test(arguments: [("9.6.24", true), ("10.1", true), ("15", false), ("9.6", false), ("a.b.c", false), ("", false)])
     func `versions are checked as Patroni checks them`(text: String, isGood: Bool) {
         #expect((RestartCommand.validationError(forVersion: text) == nil) == isGood)
     }
