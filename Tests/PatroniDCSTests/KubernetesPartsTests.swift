@@ -168,6 +168,22 @@ import Testing
             labels(["state": "initializing new cluster", "role": "uninitialized"], isLeader: false)["making"] == "yes")
     }
 
+    @Test func unknownRolesAreCopiedAndAbsentLabelsAreRemoved() {
+        #expect(labels(["state": "running", "role": "other"], isLeader: false) == ["role": "other", "tmp": "other"])
+        #expect(labels(["state": "running"], isLeader: false) == [:])
+        #expect(labels([:], isLeader: true) == ["role": "primary", "tmp": "primary"])
+        #expect(
+            MemberState.allCases.filter { labels(["state": .string($0.rawValue)], isLeader: true)["making"] != nil }
+                == [.initializing, .runningCustomBootstrap, .creatingReplica, .startingAfterCustomBootstrap])
+        var settings = KubernetesSettings(labels: [])
+        settings.followerLabelValue = "follower"
+        settings.bootstrapLabels = [KubernetesLabel("making", "yes")]
+        let rules = PodLabels(settings: settings)
+        #expect(rules.desired(for: ["role": "replica"], isLeader: false).json == ["role": nil, "making": nil])
+        #expect(
+            rules.desired(for: ["role": "replica", "state": "running"], isLeader: false).first?.value == "follower")
+    }
+
     @Test func onlyTheLeadersLabelIsTakenOffAnothersPod() {
         var settings = KubernetesSettings(labels: [])
         settings.temporaryRoleLabel = "tmp"
@@ -215,6 +231,28 @@ import Testing
         #expect(other.replacementIfOutdated(stored) != nil)
         other.ports = [.init(name: "x", port: 5432), .init(name: "y", port: 5433)]
         #expect(other.replacementIfOutdated(stored) != nil)
+    }
+
+    @Test func subsetsAreComparedOnlyByWhatAffectsRouting() throws {
+        let subsets = EndpointSubsets(
+            namespace: "n", podName: "a", ip: "10.0.0.1", ports: [.init(name: "x"), .init(name: "y", port: 1)],
+            pod: object("a", 7))
+        let address: JSON = ["ip": "10.0.0.1", "nodeName": "old", "targetRef": ["name": "a", "resourceVersion": "3"]]
+        let y: JSON = ["name": "y", "port": 1, "protocol": "TCP"]
+        let stored: JSONObject = ["addresses": [address], "ports": [y, ["name": "x", "port": 5432]]]
+        #expect(subsets.replacementIfOutdated([.object(stored)]) == nil)
+        #expect(subsets.replacementIfOutdated([.object(stored), .object(stored)]) != nil)
+        let faults: [JSONObject] = [
+            ["notReadyAddresses": [["ip": "10.0.0.2"]]], ["addresses": [address, address]],
+            ["ports": [y, ["port": 5432]]], ["ports": [y, ["name": "x", "port": 5432, "protocol": "UDP"]]],
+        ]
+        let expected: JSON = [
+            "addresses": [["ip": "10.0.0.1", "targetRef": ["name": "a", "resourceVersion": "3"]]],
+            "ports": [["port": 5432, "name": "x"], ["port": 1, "name": "y"]],
+        ]
+        for fault in faults {
+            #expect(subsets.replacementIfOutdated([.object(stored.patched(with: fault))]) == [expected])
+        }
     }
 
     @Test func anAPIServerIsKeptWhileItIsListedAndLeftWhenItIsNot() {

@@ -1,11 +1,10 @@
-// Computes the address to which the leader Service routes clients. The address is written to the Service's Endpoints
-// (DCS-166), or to EndpointSlices if the leader lock is a Lease. Performs no I/O.
+// Computes the `subsets` of the Endpoints object that routes clients to the leader (DCS-166). Performs no I/O.
 
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniSupport
 
-/// The leader's address and ports, as they should appear in the `subsets` of its Kubernetes Endpoints.
+/// The desired destination of the leader's Endpoints.
 struct EndpointSubsets: Sendable {
     var namespace: String
     var podName: String
@@ -14,52 +13,48 @@ struct EndpointSubsets: Sendable {
     /// This member's pod, if it is known.
     var pod: KubernetesObject?
 
-    /// Returns the subsets that replace `current`, or nil if `current` is already correct.
+    /// The fields of a subset that affect routing. The API server can reorder the ports and add the default protocol.
+    private struct Route: Equatable {
+        let readyIPs: [String?]
+        let notReadyCount: Int
+        let portCount: Int?
+        let ports: Set<[JSON?]>
+
+        init(_ subset: JSON) {
+            readyIPs = (subset["addresses"]?.array ?? []).map { $0["ip"]?.string }
+            notReadyCount = subset["notReadyAddresses"]?.array?.count ?? 0
+            portCount = subset["ports"]?.array?.count
+            ports = Set((subset["ports"]?.array ?? []).map { [$0["port"], $0["name"], $0["protocol"] ?? "TCP"] })
+        }
+    }
+
+    /// Returns the subsets to write, or nil if `current` already routes clients to this pod only.
     func replacementIfOutdated(_ current: JSON?) -> JSON? {
-        if isUpToDate(current) { return nil }
-        var address: JSONObject = ["ip": .string(ip)]
-        if let pod {
-            address["hostname"] = pod.hostname.map(JSON.string)
-            address["nodeName"] = pod.nodeName.map(JSON.string)
-            address["targetRef"] = targetRef(pod, in: current)
+        let stored = current?.array ?? []
+        let portList = ports.map { port in
+            Self.object(["port": .int(Int64(port.port)), "name": JSON(port.name), "protocol": JSON(port.protocolName)])
         }
-        return [["addresses": [.object(address)], "ports": .array(ports.map { .object(Self.json($0)) })]]
+        let desired: JSON = ["addresses": [address(replacing: stored)], "ports": .array(portList)]
+        return stored.map(Route.init) == [Route(desired)] ? nil : .array([desired])
     }
 
-    /// Returns whether `current` has exactly one subset, with only this address and the same ports.
-    private func isUpToDate(_ current: JSON?) -> Bool {
-        guard let subset = current?.array?.first, current?.array?.count == 1,
-            let addresses = subset["addresses"]?.array, addresses.count == 1, addresses[0]["ip"]?.string == ip,
-            subset["notReadyAddresses"]?.array?.isEmpty ?? true, let found = subset["ports"]?.array,
-            found.count == ports.count
-        else { return false }
-        return ports.allSatisfy { port in found.contains { Self.isSamePort($0, as: port) } }
-    }
-
-    private static func isSamePort(_ found: JSON, as port: KubernetesSettings.Port) -> Bool {
-        found["port"]?.int == Int64(port.port) && found["name"]?.string == port.name
-            && (found["protocol"]?.string ?? "TCP") == (port.protocolName ?? "TCP")
-    }
-
-    /// Returns the `targetRef` for this member's pod. An existing reference to the pod is reused even if its resource
-    /// version is old, because Kubernetes does not require the latest version.
-    private func targetRef(_ pod: KubernetesObject, in current: JSON?) -> JSON {
-        for subset in current?.array ?? [] {
-            for address in subset["addresses"]?.array ?? []
-            where address["ip"]?.string == ip && address["targetRef"]?["name"]?.string == podName {
-                return address["targetRef"] ?? .null
-            }
-        }
-        return [
-            "kind": "Pod", "uid": JSON(pod.uid), "namespace": .string(namespace),
-            "name": .string(podName), "resourceVersion": .string(pod.version.text),
+    private func address(replacing stored: [JSON]) -> JSON {
+        guard let pod else { return ["ip": .string(ip)] }
+        // A stored reference to this pod is kept, because Kubernetes does not require its latest resource version.
+        let kept = stored.flatMap { $0["addresses"]?.array ?? [] }
+            .first { $0["ip"]?.string == ip && $0["targetRef"]?["name"]?.string == podName }
+        let reference: JSON = [
+            "kind": "Pod", "uid": JSON(pod.uid), "namespace": .string(namespace), "name": .string(podName),
+            "resourceVersion": .string(pod.version.text),
         ]
+        return Self.object([
+            "ip": .string(ip), "hostname": JSON(pod.hostname), "nodeName": JSON(pod.nodeName),
+            "targetRef": kept?["targetRef"] ?? reference,
+        ])
     }
 
-    static func json(_ port: KubernetesSettings.Port) -> JSONObject {
-        var out: JSONObject = ["port": .int(Int64(port.port))]
-        out["name"] = port.name.map(JSON.string)
-        out["protocol"] = port.protocolName.map(JSON.string)
-        return out
+    /// Returns an object of the fields that are not null.
+    private static func object(_ fields: KeyValuePairs<String, JSON>) -> JSON {
+        .object(JSONObject(fields.filter { !$0.value.isNull }.map { ($0.key, $0.value) }))
     }
 }

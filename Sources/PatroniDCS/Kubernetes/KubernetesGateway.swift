@@ -169,7 +169,7 @@ actor KubernetesGateway: DCSGateway {
             let text = String(try FileReading.text(path).filter { !$0.isWhitespace })
             if !text.isEmpty { token = (text, time.now) }
         } catch {
-            logger.error("Failed to refresh service account token: \(error)")
+            logger.error("could not reread the service account token: \(error)")
         }
         return token?.text
     }
@@ -218,7 +218,7 @@ actor KubernetesGateway: DCSGateway {
         guard server != servers.current, servers.serversInRetryOrder.contains(server) else { return }
         let last = servers.current
         servers.prefer(server)
-        logger.info("Selected new K8s API server endpoint \(server.displayAddress)")
+        logger.info("now using the Kubernetes API server at \(server.displayAddress)")
         // Closing the connections to the previous server makes the watches reconnect to the new server.
         dropConnections(to: last)
     }
@@ -257,13 +257,13 @@ actor KubernetesGateway: DCSGateway {
             if servers.suspendBypass(at: time.now) {
                 logger.warning(
                     """
-                    Kubernetes RBAC doesn't allow GET access to the 'kubernetes' endpoint in the 'default' namespace. \
-                    Disabling 'bypass_api_service' for \(KubernetesServers.denialRetryInterval.wholeSeconds / 60) minutes.
+                    suspending "bypass_api_service" for \(KubernetesServers.denialRetryInterval.wholeSeconds / 60) \
+                    minutes: the request for the addresses of Service "default/kubernetes" was refused
                     """)
             }
             return true
         } catch {
-            logger.debug("Failed to get \"kubernetes\" endpoint: \(error.failure)")
+            logger.debug("could not read the addresses of the Kubernetes API servers: \(error.failure)")
             return false
         }
     }
@@ -274,7 +274,7 @@ actor KubernetesGateway: DCSGateway {
             addresses, certificateName: connectionSettings.expectedCertificateName, startingAt: serverSelectionSeed,
             at: time.now)
         if servers.current == before { return }
-        logger.info("Selected new K8s API server endpoint \(servers.current.displayAddress)")
+        logger.info("now using the Kubernetes API server at \(servers.current.displayAddress)")
         dropConnections(to: before)
     }
 }

@@ -8,35 +8,23 @@ import PatroniSupport
 struct PodLabels: Sendable {
     let settings: KubernetesSettings
 
-    /// Returns the labels for a member with the status `member`. The lock holder is labelled as the leader, regardless
-    /// of the state of PostgreSQL.
+    /// Returns every label that the agent manages on its pod. A label with a nil value must be removed.
     func desired(for member: JSONObject, isLeader: Bool) -> [KubernetesMetadataEntry] {
-        let state = member["state"]?.string
-        let role = member["role"]?.string
-        var label: String?
-        var temporary: String?
-        if isLeader {
-            label =
-                role == MemberRole.standbyLeader.rawValue
-                ? settings.standbyLeaderLabelValue : settings.leaderLabelValue
-            temporary = MemberRole.primary.rawValue
-        } else if state == MemberState.running.rawValue, let role, role != MemberRole.primary.rawValue {
-            label = role == MemberRole.replica.rawValue ? settings.followerLabelValue : role
-            temporary = role
-        }
-        var entries = [KubernetesMetadataEntry(settings.roleLabel, label)]
-        if let name = settings.temporaryRoleLabel { entries.append(KubernetesMetadataEntry(name, temporary)) }
-        let isBootstrapping = state.map { Self.bootstrapStates.contains($0) } ?? false
-        for bootstrap in settings.bootstrapLabels {
-            entries.append(KubernetesMetadataEntry(bootstrap.name, isBootstrapping ? bootstrap.value : nil))
-        }
-        return entries
+        let (role, state) = (member["role"]?.string, member["state"]?.string.flatMap(MemberState.init))
+        let (value, temporaryValue): (String?, String?) =
+            switch (isLeader, role.flatMap(MemberRole.init(rawValue:)), state) {
+            case (true, .standbyLeader, _): (settings.standbyLeaderLabelValue, MemberRole.primary.rawValue)
+            case (true, _, _): (settings.leaderLabelValue, MemberRole.primary.rawValue)
+            case (false, .replica, .running): (settings.followerLabelValue, role)
+            case (false, let known, .running) where known != .primary: (role, role)
+            default: (nil, nil)
+            }
+        let isBootstrapping = [.creatingReplica, .initializing, .runningCustomBootstrap, .startingAfterCustomBootstrap]
+            .contains(state)
+        var entries = [KubernetesMetadataEntry(settings.roleLabel, value)]
+        if let name = settings.temporaryRoleLabel { entries.append(KubernetesMetadataEntry(name, temporaryValue)) }
+        return entries + settings.bootstrapLabels.map { .init($0.name, isBootstrapping ? $0.value : nil) }
     }
-
-    private static let bootstrapStates: Set<String> = Set(
-        [
-            MemberState.initializing, .runningCustomBootstrap, .startingAfterCustomBootstrap, .creatingReplica,
-        ].map(\.rawValue))
 
     /// Returns the leader labels that must be removed from the pod of a former leader, or an empty array if the pod has
     /// none. The pod's own agent might be dead and unable to remove them.
