@@ -41,102 +41,81 @@ extension RecoveryConfiguration {
         $0 != "recovery_target_inclusive" && $0 != "recovery_target_action"
     }
 
-    /// The recovery settings that an operator can define in a file that the agent does not manage. The agent overrides
-    /// such a setting only if its own configuration also defines it (HA-257).
-    private static let externallyConfigurableSettings: Set<String> = [
-        "archive_cleanup_command", "promote_trigger_file", "recovery_end_command", "recovery_min_apply_delay",
-        "restore_command",
-    ]
-
-    /// Returns whether the server needs a reload or a restart to apply the desired recovery settings. Pass
-    /// `isFirstCheck` if the agent has just found PostgreSQL already running, to force one rewrite of the configuration
-    /// (HA-260).
+    /// `isFirstCheck` is true if the agent found the server running (HA-260). No reason contains a password.
     static func requiredChange(
         to desired: RecoverySettings, from running: RunningRecoverySettings, _ server: LocalServer, isFirstCheck: Bool
     ) -> RequiredRecoveryAction {
         guard running.hasStandbySignal else { return .restart(because: ["standby.signal is missing"]) }
-        var reload: [String] =
-            isFirstCheck
-            ? ["PostgreSQL was already running when the agent started, so its settings might be out of date"] : []
-        var restart: [String] = []
-        for row in running.parameters where comparedSettings.contains(row.name.lowercased()) {
-            guard !isConfiguredExternally(row, desired, server),
-                let difference = difference(row, desired, running, server)
-            else {
-                continue
-            }
-            if row.needsRestart { restart.append(difference) } else { reload.append(difference) }
-        }
-        if !restart.isEmpty { return .restart(because: restart) }
-        return reload.isEmpty ? .none : .reload(because: reload)
+        let comparison = RecoveryComparison(desired: desired, running: running, server: server)
+        let rows = running.parameters.filter { comparedSettings.contains($0.name) }
+        let restartReasons = rows.filter(\.needsRestart).compactMap(comparison.mismatch)
+        guard restartReasons.isEmpty else { return .restart(because: restartReasons) }
+        let reasons = rows.compactMap(comparison.mismatch) + (isFirstCheck ? ["PostgreSQL was already running"] : [])
+        return reasons.isEmpty ? .none : .reload(because: reasons)
     }
+}
 
-    private static func isConfiguredExternally(
-        _ row: RunningParameter, _ desired: RecoverySettings, _ server: LocalServer
-    ) -> Bool {
-        guard externallyConfigurableSettings.contains(row.name), desired.parameters[row.name] == nil else {
-            return false
-        }
-        return row.sourceFile != server.files.mainConfigurationFile.string
-            && row.sourceFile != server.files.autoConfFile.string
-    }
+/// Compares the recovery settings that are in effect with the desired ones.
+private struct RecoveryComparison {
+    let desired: RecoverySettings
+    let running: RunningRecoverySettings
+    let server: LocalServer
 
-    private static func difference(
-        _ row: RunningParameter, _ desired: RecoverySettings, _ running: RunningRecoverySettings, _ server: LocalServer
-    ) -> String? {
+    /// The values that libpq uses for omitted keywords.
+    private static let keywordDefaults: ConnectionString = [
+        "channel_binding": "prefer", "gssencmode": "prefer", "sslmode": "prefer", "sslnegotiation": "postgres",
+    ]
+
+    /// Returns why the setting is out of date, or nil if it is up to date.
+    func mismatch(in row: RunningParameter) -> String? {
+        var (actual, expected) = (row.setting, desired.parameters[row.name] ?? "")
         switch row.name {
-        case "primary_conninfo": return conninfoDifference(row.setting, desired.upstream, running, server)
+        case "primary_conninfo":
+            if let upstream = desired.upstream { return mismatch(inConninfo: row.setting, upstream) }
+            return row.setting.isEmpty ? nil : "primary_conninfo is set, but the replica has no upstream"
         case "primary_slot_name":
-            guard desired.upstream != nil else { return nil }
-            let current = running.receiver.map { $0.slotName ?? "" } ?? row.setting
-            let slot = desired.parameters[row.name] ?? ""
-            return current == slot ? nil : "primary_slot_name is '\(current)', expected '\(slot)'"
+            if desired.upstream == nil { return nil }
+            if let receiver = running.receiver { actual = receiver.slotName ?? "" }
+        case "archive_cleanup_command", "promote_trigger_file", "recovery_end_command", "restore_command":
+            if isLeftToOperator(row) { return nil }
         case "recovery_min_apply_delay":
-            let delay = desired.parameters[row.name] ?? "0"
-            return ParameterText.areEqual(row.setting, delay, type: "integer", unit: "ms")
-                ? nil : "\(row.name) is '\(row.setting)', expected '\(delay)'"
-        default:
-            let value = desired.parameters[row.name] ?? ""
-            return row.setting == value ? nil : "\(row.name) is '\(row.setting)', expected '\(value)'"
+            if expected.isEmpty { expected = "0" }
+            if isLeftToOperator(row) || ParameterText.areEqual(actual, expected, type: "integer", unit: "ms") {
+                return nil
+            }
+        default: break
         }
+        return actual == expected ? nil : "\(row.name) is '\(actual)', expected '\(expected)'"
     }
 
-    private static func conninfoDifference(
-        _ setting: String, _ desired: ConnectionString?, _ running: RunningRecoverySettings, _ server: LocalServer
-    ) -> String? {
-        guard let desired else {
-            return setting.isEmpty ? nil : "primary_conninfo is set, but there is no upstream server"
+    /// Returns whether the agent has no value for the setting and does not manage the file that sets it (HA-257).
+    private func isLeftToOperator(_ row: RunningParameter) -> Bool {
+        let managedFiles = [server.files.mainConfigurationFile, server.files.autoConfFile]
+        return desired.parameters[row.name] == nil && !managedFiles.contains(FilePath(row.sourceFile ?? ""))
+    }
+
+    private func mismatch(inConninfo setting: String, _ upstream: ConnectionString) -> String? {
+        guard let configured = ConnectionString(parsing: setting), !setting.isEmpty else {
+            return "primary_conninfo is empty or invalid"
         }
-        if setting.isEmpty { return "primary_conninfo is empty" }
-        guard let written = ConnectionString(parsing: setting) else { return "primary_conninfo could not be parsed" }
-        var current = written
-        if let receiver = running.receiver, let live = ConnectionString(parsing: receiver.conninfo) {
-            current = live
-            // The WAL receiver masks its passwords and always reports `replication` as its database.
-            for keyword in ["dbname", "password", "sslpassword"] { current[keyword] = written[keyword] }
+        var actual = running.receiver.flatMap { ConnectionString(parsing: $0.conninfo) } ?? configured
+        // A WAL receiver reports placeholders for these keywords.
+        for keyword in ["dbname", "password", "sslpassword"] { actual[keyword] = configured[keyword] }
+        var expected = upstream
+        // Only slot synchronization, which PostgreSQL 17 introduced, uses the database name (HA-258).
+        if server.version < 170_000 { expected["dbname"] = nil }
+        if expected["password"] != nil, actual["password"] == nil {
+            guard actual["passfile"] != nil, let text = running.passfileContents, Passfile.matches(text, upstream)
+            else { return "the password file for primary_conninfo is out of date" }
+            expected["password"] = nil
         }
-        if current["passfile"] != nil, current["password"] == nil, let password = desired["password"] {
-            guard let passfile = running.passfileContents, Passfile.matches(passfile, desired) else {
-                return "the password file for primary_conninfo is out of date"
-            }
-            current["password"] = password
-        }
-        for (keyword, value) in desired.parameters.sorted(by: { $0.key < $1.key }) {
-            // Servers before version 17 ignore `dbname` in `primary_conninfo` (HA-258).
-            if keyword == "dbname", server.version < 170_000 { continue }
-            let actual = current[keyword] ?? libpqDefaults[keyword]
-            if actual != value {
-                return keyword.hasSuffix("password")
-                    ? "primary_conninfo has an outdated \(keyword)"
-                    : "primary_conninfo has \(keyword)=\(actual ?? ""), expected \(value)"
-            }
+        for (keyword, value) in expected.parameters.sorted(by: <) {
+            let found = actual[keyword] ?? Self.keywordDefaults[keyword] ?? ""
+            guard found != value else { continue }
+            return keyword.hasSuffix("password")
+                ? "primary_conninfo has an outdated \(keyword)"
+                : "primary_conninfo has \(keyword)=\(found), expected \(value)"
         }
         return nil
     }
-
-    /// libpq's default values for omitted keywords. They are filled in before comparing, so that omitting a default
-    /// from `primary_conninfo` does not count as a difference.
-    private static let libpqDefaults = [
-        "sslmode": "prefer", "gssencmode": "prefer", "channel_binding": "prefer", "sslnegotiation": "postgres",
-    ]
 }
