@@ -15,7 +15,7 @@ import Testing
     @Test func `a group has a path of its own`() throws {
         let agent = try agent("citus: {group: 2, database: shop}")
         #expect(agent.citus == CitusSettings(group: 2, database: "shop"))
-        #expect(agent.clusterID == ClusterID(namespace: "service", scope: "batman", citusGroup: 2))
+        #expect(agent.clusterID == ClusterID(namespace: "service", scope: "orders", citusGroup: 2))
         #expect(agent.citus?.isCoordinator == false)
     }
 

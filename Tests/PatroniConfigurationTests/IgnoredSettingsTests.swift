@@ -119,43 +119,59 @@ import Testing
         #expect(IgnoredSettings.warnings(inDynamic: try tree(text)) == lines)
     }
 
-    /// The keys of Patroni's own examples, also those that stand there as comments.
-    @Test func `Patroni's own examples raise no alarm`() throws {
-        let example = """
-            scope: batman
-            name: postgresql0
-            restapi: {listen: '127.0.0.1:8008', connect_address: '127.0.0.1:8008', cafile: a, certfile: b, keyfile: c}
-            ctl: {insecure: false, certfile: a, keyfile: b, cacert: c}
-            etcd: {host: '127.0.0.1:2379', use_proxies: true}
-            bootstrap:
-              dcs: {ttl: 30}
-              initdb: [{encoding: UTF8}, data-checksums]
-              post_init: /usr/local/bin/setup_cluster.sh
+    @Test func `valid local settings cause no warning`() throws {
+        let text = """
+            name: stock-c
+            scope: stock
+            tags: {clonefrom: true, failover_priority: 3, noloadbalance: true, nostream: false, sync_priority: 2}
+            etcd: {host: 'gateway.example:23790', use_proxies: true}
+            ctl: {cacert: /pki/root.crt, certfile: /pki/ctl.crt, insecure: false, keyfile: /pki/ctl.key}
+            restapi:
+              cafile: /pki/root.crt
+              certfile: /pki/api.crt
+              connect_address: stock-c.example:8443
+              keyfile: /pki/api.key
+              listen: 0.0.0.0:8443
             postgresql:
-              listen: 127.0.0.1:5432
-              connect_address: 127.0.0.1:5432
-              proxy_address: 127.0.0.1:5433
-              data_dir: data/postgresql0
-              bin_dir:
-              config_dir:
-              pgpass: /tmp/pgpass0
               authentication:
-                replication: {username: replicator, password: rep-pass}
-                superuser: {username: postgres, password: patroni}
-                rewind: {username: rewind_user, password: rewind_password}
-              krbsrvname: postgres
-              parameters: {krb_server_keyfile: /var/spool/keytabs/postgres, unix_socket_directories: '..'}
-              basebackup: [verbose, {max-rate: 100M}]
-              pre_promote: /path/to/pre_promote.sh
-            tags: {failover_priority: 1, sync_priority: 1, noloadbalance: false, clonefrom: false, nostream: false}
+                replication: {username: streamer, password: olive-compass}
+                rewind: {username: rewinder, password: slate-lantern}
+                superuser: {username: dba, password: amber-kettle}
+              basebackup: [{checkpoint: fast}, no-manifest]
+              bin_dir: null
+              config_dir: null
+              connect_address: stock-c.example:6432
+              data_dir: /srv/stock/data
+              krbsrvname: stockdb
+              listen: 0.0.0.0:6432
+              parameters: {shared_buffers: 2GB, log_checkpoints: 'on'}
+              pgpass: /srv/stock/passwords
+              pre_promote: /opt/stock/check-fence
+              proxy_address: pool.example:6543
+            bootstrap:
+              dcs: {ttl: 60}
+              initdb: [no-instructions, {wal-segsize: '64'}]
+              post_init: /opt/stock/create-schema
             """
-        #expect(IgnoredSettings.warnings(inLocal: try tree(example), dynamic: [:]) == [])
-        let shared = """
-            {ttl: 30, loop_wait: 10, retry_timeout: 10, maximum_lag_on_failover: 1048576, primary_start_timeout: 300,
-             synchronous_mode: false, standby_cluster: {host: 127.0.0.1, port: 1111, primary_slot_name: patroni},
-             postgresql: {use_pg_rewind: true, pg_hba: [a], use_slots: true, parameters: null,
-                          recovery_conf: {restore_command: cp}}}
+        #expect(IgnoredSettings.warnings(inLocal: try tree(text), dynamic: [:]).isEmpty)
+    }
+
+    @Test func `valid dynamic settings cause no warning`() throws {
+        let text = """
+            loop_wait: 4
+            maximum_lag_on_failover: 65536
+            postgresql:
+              parameters: null
+              pg_hba: [hostssl stock picker 198.51.100.0/24 cert]
+              recovery_conf: {restore_command: /opt/stock/fetch-wal %f %p}
+              use_pg_rewind: false
+              use_slots: false
+            primary_start_timeout: 45
+            retry_timeout: 20
+            standby_cluster: {host: main-site.example, port: 6432, primary_slot_name: second_site}
+            synchronous_mode: true
+            ttl: 60
             """
-        #expect(IgnoredSettings.warnings(inDynamic: try tree(shared)) == [])
+        #expect(IgnoredSettings.warnings(inDynamic: try tree(text)).isEmpty)
     }
 }

@@ -11,7 +11,7 @@ import Testing
 @testable import PatroniConfiguration
 
 let minimal = """
-    scope: batman
+    scope: orders
     name: one
     restapi: {listen: '127.0.0.1:8008'}
     embedded: {path: /tmp/store}
@@ -19,7 +19,7 @@ let minimal = """
       listen: 127.0.0.1:5432
       data_dir: data/one
       authentication:
-        replication: {username: replicator, password: 1234}
+        replication: {username: streamer, password: 1234}
     """
 
 func tree(_ text: String) throws -> JSONObject { try #require(try YAML.parse(text).object) }
@@ -35,74 +35,80 @@ func problems(_ patch: String) throws -> [String] {
 }
 
 @Suite struct LoadingTests {
-    @Test func `a file like postgres0.yml loads unchanged`() throws {
-        let text = """
-            scope: batman
-            #namespace: /service/
-            name: postgresql0
-            restapi:
-              listen: 127.0.0.1:8008
-              connect_address: 127.0.0.1:8008
-            etcd:
-              host: 127.0.0.1:2379
-            bootstrap:
-              dcs:
-                ttl: 30
-                loop_wait: 10
-                retry_timeout: 10
-                maximum_lag_on_failover: 1048576
-                postgresql:
-                  use_pg_rewind: true
-                  pg_hba:
-                  - host replication replicator 127.0.0.1/32 md5
-                  - host all all 0.0.0.0/0 md5
-                  parameters:
-            #        wal_level: hot_standby
-              initdb:
-              - encoding: UTF8
-              - data-checksums
+    private static let annotatedFile = """
+        # Second node of the billing database.
+        name: billing-b
+        scope: billing
+
+        etcd:
+            host: 192.0.2.10:2379  # in the same rack
+
+        tags:
+          nosync: false
+          nofailover: false
+
+        postgresql:
+          data_dir: /srv/billing/data
+          listen: 192.0.2.22:6432
+          connect_address: 192.0.2.22:6432
+          parameters:
+             log_line_prefix: '%m [%p] '
+        #    log_statement: ddl
+          authentication:
+            # Rotated every quarter.
+            superuser:
+              username: dba
+              password: amber-kettle
+            rewind:
+              username: rewinder
+              password: slate-lantern
+            replication:
+              username: streamer
+              password: olive-compass
+
+        restapi:
+          listen: 0.0.0.0:8108
+          connect_address: 192.0.2.22:8108
+
+        bootstrap:
+          initdb:
+          - no-instructions  # a flag
+          - locale: C.UTF-8
+          dcs:
+            loop_wait: 5
+            retry_timeout: 15
+            ttl: 45
+            maximum_lag_on_failover: 65536
             postgresql:
-              listen: 127.0.0.1:5432
-              connect_address: 127.0.0.1:5432
-              data_dir: data/postgresql0
-              pgpass: /tmp/pgpass0
-              authentication:
-                replication:
-                  username: replicator
-                  password: rep-pass
-                superuser:
-                  username: postgres
-                  password: patroni
-                rewind:  # Has no effect on postgres 10 and lower
-                  username: rewind_user
-                  password: rewind_password
               parameters:
-                unix_socket_directories: '..'  # parent directory of data_dir
-            tags:
-                noloadbalance: false
-                clonefrom: false
-                nostream: false
-            """
-        let local = try tree(text)
-        let effective = try EffectiveConfiguration(
-            local: local, dynamic: try #require(local.value("bootstrap.dcs")?.object))
-        let agent = effective.agent
-        #expect(agent.scope == "batman")
-        #expect(agent.name == "postgresql0")
-        #expect(agent.namespace == "service")
-        #expect(agent.restAPI.apiURL == "http://127.0.0.1:8008/patroni")
-        #expect(agent.dcs == .etcd(Etcd3Settings(endpoints: [Endpoint(host: "127.0.0.1", port: 2379)])))
+              pg_hba:
+              - hostssl billing clerk 192.0.2.0/24 scram-sha-256
+              # Only the database nodes replicate.
+              - hostssl replication streamer 192.0.2.16/28 scram-sha-256
+              use_pg_rewind: true
+        """
+
+    @Test func `a complete file with comments and uneven indentation is loaded`() throws {
+        let local = try tree(Self.annotatedFile)
+        let loaded = try EffectiveConfiguration(local: local, dynamic: try #require(local["bootstrap"]?["dcs"]?.object))
+        let agent = loaded.agent
+        #expect(agent.scope == "billing" && agent.name == "billing-b" && agent.namespace == "service")
+        #expect(agent.restAPI.apiURL == "http://192.0.2.22:8108/patroni")
+        #expect(agent.dcs == .etcd(Etcd3Settings(endpoints: [Endpoint(host: "192.0.2.10", port: 2379)])))
         #expect(
             agent.bootstrap?.initdbOptions == [
-                CommandLineToolOption("encoding", "UTF8"), CommandLineToolOption("data-checksums"),
+                CommandLineToolOption("no-instructions"), CommandLineToolOption("locale", "C.UTF-8"),
             ])
-        #expect(agent.postgres.rewind?.username == "rewind_user")
-        #expect(agent.postgres.parameters == ["unix_socket_directories": ".."])
-        #expect(agent.postgres.hbaLines?.count == 2)
+        #expect(agent.postgres.rewind?.username == "rewinder")
+        #expect(agent.postgres.parameters == ["log_line_prefix": "%m [%p] "])
+        #expect(
+            agent.postgres.hbaLines == [
+                "hostssl billing clerk 192.0.2.0/24 scram-sha-256",
+                "hostssl replication streamer 192.0.2.16/28 scram-sha-256",
+            ])
         #expect(agent.postgres.agentControlledParameters["max_connections"] == 100)
-        #expect(effective.cluster.usePgRewind)
-        #expect(effective.warnings.isEmpty)
-        #expect(agent.tagWarnings.isEmpty)
+        #expect(loaded.cluster.usePgRewind)
+        #expect(loaded.warnings.isEmpty && agent.tagWarnings.isEmpty)
     }
 
     private static let stores = "embedded, consul, etcd, etcd3, exhibitor, kubernetes, zookeeper"

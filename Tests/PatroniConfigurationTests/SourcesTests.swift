@@ -35,21 +35,21 @@ import Testing
     }
 
     @Test func `a file is one mapping, and variables win over it`() throws {
-        let folder = try Folder(["a.yml": "{scope: batman, log: {level: INFO, dir: /x}}"])
-        #expect(try load(folder.path + "/a.yml") == ["scope": "batman", "log": ["level": "INFO", "dir": "/x"]])
+        let folder = try Folder(["a.yml": "{scope: orders, log: {level: INFO, dir: /x}}"])
+        #expect(try load(folder.path + "/a.yml") == ["scope": "orders", "log": ["level": "INFO", "dir": "/x"]])
         #expect(
             try load(folder.path + "/a.yml", ["PATRONI_LOG_LEVEL": "DEBUG"])
-                == ["scope": "batman", "log": ["level": "DEBUG", "dir": "/x"]])
+                == ["scope": "orders", "log": ["level": "DEBUG", "dir": "/x"]])
     }
 
     @Test func `a folder's files are laid over each other by name`() throws {
         let folder = try Folder([
-            "b.yaml": "{name: two, log: {level: INFO}}", "a.yml": "{scope: batman, name: one, log: {dir: /x}}",
+            "b.yaml": "{name: two, log: {level: INFO}}", "a.yml": "{scope: orders, name: one, log: {dir: /x}}",
             "c.YML": "{name: three}", "d.conf": "{name: four}",
         ])
         try FileTree.create(FilePath(folder.path + "/z.yml"), mode: 0o755)
         #expect(
-            try load(folder.path) == ["scope": "batman", "name": "two", "log": ["dir": "/x", "level": "INFO"]])
+            try load(folder.path) == ["scope": "orders", "name": "two", "log": ["dir": "/x", "level": "INFO"]])
     }
 
     @Test func `a path that isn't there leaves the word to the variables`() throws {
@@ -61,7 +61,7 @@ import Testing
         #expect(problem("/nowhere.yml")?.contains("\"/nowhere.yml\" does not exist") == true)
     }
 
-    @Test(arguments: ["", "batman", "[scope, batman]"])
+    @Test(arguments: ["", "orders", "[scope, orders]"])
     func `a file that is no mapping is named`(_ text: String) throws {
         let folder = try Folder(["a.yml": text])
         #expect(problem(folder.path + "/a.yml")?.contains("invalid config file \(folder.path)/a.yml:") == true)
