@@ -10,7 +10,7 @@ import SystemPackage
 extension ConfigurationDraft {
     /// The parameters that belong in the local configuration, because they refer to files and executables on one host.
     private static let localParameters: Set<String> = [
-        "archive_command", "restore_command", "archive_cleanup_command", "recovery_end_command",
+        "archive_cleanup_command", "archive_command", "recovery_end_command", "restore_command",
         "ssl_passphrase_command",
     ]
     /// The PostgreSQL parameters that are not imported, because another Patroni setting covers them or the agent

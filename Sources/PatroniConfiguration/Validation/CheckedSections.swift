@@ -22,24 +22,24 @@ struct SectionValidationRules: Sendable {
         .init(
             path: "log",
             optionalKeys: [
-                "type", "level", "traceback_level", "format", "dateformat", "static_fields", "max_queue_size", "dir",
-                "file_num", "file_size", "mode", "loggers", "deduplicate_heartbeat_logs",
+                "dateformat", "deduplicate_heartbeat_logs", "dir", "file_num", "file_size", "format", "level",
+                "loggers", "max_queue_size", "mode", "static_fields", "traceback_level", "type",
             ]),
-        .init(path: "ctl", optionalKeys: ["insecure", "cacert", "certfile", "keyfile", "keyfile_password"]),
+        .init(path: "ctl", optionalKeys: ["cacert", "certfile", "insecure", "keyfile", "keyfile_password"]),
         .init(
             path: "restapi", isRequired: true, requiredKeys: ["listen", "connect_address"],
             optionalKeys: [
-                "thread_pool_size", "certfile", "keyfile", "keyfile_password", "cafile", "ciphers", "verify_client",
-                "allowlist", "allowlist_include_members", "http_extra_headers", "https_extra_headers",
-                "request_queue_size", "server_tokens",
+                "allowlist", "allowlist_include_members", "cafile", "certfile", "ciphers", "http_extra_headers",
+                "https_extra_headers", "keyfile", "keyfile_password", "request_queue_size", "server_tokens",
+                "thread_pool_size", "verify_client",
             ]),
         .init(path: "restapi.authentication", requiredKeys: ["username", "password"]),
-        .init(path: "watchdog", optionalKeys: ["mode", "device", "safety_margin"]),
+        .init(path: "watchdog", optionalKeys: ["device", "mode", "safety_margin"]),
         .init(
             path: "tags",
             optionalKeys: [
-                "nofailover", "failover_priority", "clonefrom", "noloadbalance", "replicatefrom", "nosync",
-                "sync_priority", "nostream",
+                "clonefrom", "failover_priority", "nofailover", "noloadbalance", "nostream", "nosync", "replicatefrom",
+                "sync_priority",
             ], mutuallyExclusive: [["nofailover", "failover_priority"], ["nosync", "sync_priority"]]),
         .init(path: "citus", requiredKeys: ["database", "group"]),
     ]
@@ -49,25 +49,25 @@ struct SectionValidationRules: Sendable {
             .init(
                 path: "consul", atLeastOneOfKeys: ["host", "url"],
                 optionalKeys: [
-                    "port", "scheme", "token", "verify", "cacert", "cert", "key", "dc", "checks", "register_service",
-                    "service_tags", "service_check_interval", "service_check_tls_server_name", "consistency",
+                    "cacert", "cert", "checks", "consistency", "dc", "key", "port", "register_service", "scheme",
+                    "service_check_interval", "service_check_tls_server_name", "service_tags", "token", "verify",
                 ]),
             .init(path: "exhibitor", requiredKeys: ["hosts", "port"], optionalKeys: ["poll_interval"]),
             .init(
                 path: "zookeeper", requiredKeys: ["hosts"],
-                optionalKeys: ["use_ssl", "cacert", "cert", "key", "key_password", "verify", "set_acls", "auth_data"]),
+                optionalKeys: ["auth_data", "cacert", "cert", "key", "key_password", "set_acls", "use_ssl", "verify"]),
             .init(
                 path: "kubernetes", requiredKeys: ["labels"],
                 optionalKeys: [
-                    "bypass_api_service", "namespace", "scope_label", "role_label", "leader_label_value",
-                    "follower_label_value", "standby_leader_label_value", "tmp_role_label", "use_endpoints", "pod_ip",
-                    "ports", "cacert", "retriable_http_codes", "bootstrap_labels",
+                    "bootstrap_labels", "bypass_api_service", "cacert", "follower_label_value", "leader_label_value",
+                    "namespace", "pod_ip", "ports", "retriable_http_codes", "role_label", "scope_label",
+                    "standby_leader_label_value", "tmp_role_label", "use_endpoints",
                 ]),
         ]
         + ["etcd", "etcd3"].map { dcs in
             .init(
                 path: dcs, atLeastOneOfKeys: ["host", "hosts", "srv", "srv_suffix", "url", "proxy"],
-                optionalKeys: ["protocol", "username", "password", "cacert", "cert", "key"])
+                optionalKeys: ["cacert", "cert", "key", "password", "protocol", "username"])
         }
 
     private static let bootstrapSections: [SectionValidationRules] = [
@@ -75,26 +75,26 @@ struct SectionValidationRules: Sendable {
         .init(
             path: "bootstrap.dcs", isRequired: true,
             optionalKeys: [
-                "ttl", "loop_wait", "retry_timeout", "maximum_lag_on_failover", "maximum_lag_on_syncnode",
-                "member_slots_ttl", "primary_start_timeout", "primary_stop_timeout", "synchronous_mode",
-                "synchronous_mode_strict", "synchronous_node_count", "synchronous_cross_site",
-                "manage_synchronized_standby_slots", "synchronous_mode_strict_wildcard",
+                "loop_wait", "manage_synchronized_standby_slots", "maximum_lag_on_failover", "maximum_lag_on_syncnode",
+                "member_slots_ttl", "primary_start_timeout", "primary_stop_timeout", "retry_timeout",
+                "synchronous_cross_site", "synchronous_mode", "synchronous_mode_strict",
+                "synchronous_mode_strict_wildcard", "synchronous_node_count", "ttl",
             ]),
         .init(
             path: "bootstrap.dcs.postgresql",
-            optionalKeys: ["use_pg_rewind", "pg_hba", "pg_ident", "pg_ctl_timeout", "use_slots"]),
+            optionalKeys: ["pg_ctl_timeout", "pg_hba", "pg_ident", "use_pg_rewind", "use_slots"]),
         .init(path: "bootstrap.dcs.postgresql.parameters", optionalKeys: Schema.bootstrapParameterRanges.map(\.name)),
         .init(
             path: "bootstrap.dcs.standby_cluster", atLeastOneOfKeys: ["host", "port", "restore_command"],
             optionalKeys: [
-                "primary_slot_name", "create_replica_methods", "archive_cleanup_command", "recovery_min_apply_delay",
+                "archive_cleanup_command", "create_replica_methods", "primary_slot_name", "recovery_min_apply_delay",
             ]),
     ]
 
     private static let postgresSections: [SectionValidationRules] = [
         .init(
             path: "postgresql", isRequired: true, requiredKeys: ["listen", "connect_address", "data_dir"],
-            optionalKeys: ["proxy_address", "pg_hba", "pg_ident", "pg_ctl_timeout", "use_pg_rewind"]),
+            optionalKeys: ["pg_ctl_timeout", "pg_hba", "pg_ident", "proxy_address", "use_pg_rewind"]),
         .init(path: "postgresql.authentication", isRequired: true),
         .init(
             path: "postgresql.authentication.replication", isRequired: true, requiredKeys: ["username"],
@@ -103,7 +103,7 @@ struct SectionValidationRules: Sendable {
             path: "postgresql.authentication.superuser", isRequired: true, requiredKeys: ["username"],
             optionalKeys: ["password"]),
         .init(path: "postgresql.authentication.rewind", requiredKeys: ["username"], optionalKeys: ["password"]),
-        .init(path: "postgresql.bin_name", optionalKeys: Schema.postgresBinaryNames),
+        .init(path: "postgresql.bin_name", optionalKeys: Schema.postgresBinaryNames.sorted()),
         .init(path: "postgresql.parameters", optionalKeys: ["unix_socket_directories"]),
     ]
 }
