@@ -251,7 +251,8 @@ import Testing
 
     @Test func `the primary's metrics are Patroni's`() {
         let snapshot = StatusSnapshot.primary { $0.dcsLastSeen = 1_795_237_031 }
-        #expect(releasedLines(snapshot).joined(separator: "\n") == GoldenMetrics.primary)
+        let lines = releasedLines(snapshot).filter { !$0.hasPrefix("# HELP ") }
+        #expect(lines.joined(separator: "\n") == GoldenMetrics.primary)
     }
 
     @Test func `a synchronous standby's values are Patroni's`() {

@@ -1,4 +1,4 @@
-// Renders `GET /metrics` in the Prometheus text format, with Patroni's metric names, order and descriptions.
+// Renders `GET /metrics` in the Prometheus text format, with Patroni's metric names, types and order.
 
 import PatroniClusterModel
 import PatroniDiagnostics
@@ -16,7 +16,8 @@ enum Metrics {
         addClusterMetrics(snapshot, server, now, to: &page)
         addPostgresStateMetric(server, to: &page)
         page.gauge(
-            "patroni_failover_priority", "Failover priority of this member, 0 if it is tagged nofailover.",
+            "patroni_failover_priority",
+            "Priority of this member in leader elections. A member with 0 is not eligible.",
             Int64(snapshot.tags.failoverPriority))
         addSealedFailoverMetrics(snapshot, to: &page)
         if let loss = snapshot.lastDivergedWAL?.lossSummary {
@@ -56,56 +57,62 @@ enum Metrics {
 
     private static func addServerMetrics(_ snapshot: StatusSnapshot, _ server: ServerSummary, to page: inout Page) {
         page.add(
-            "patroni_version", "gauge", "Patroni semver without periods.", paddedVersion(snapshot.patroniVersion))
-        page.gauge("patroni_postgres_running", "Value is 1 if Postgres is running, 0 otherwise.", server.isRunning)
+            "patroni_version", "gauge", "Patroni version that the agent reports, with two digits for each component.",
+            paddedVersion(snapshot.patroniVersion))
+        page.gauge(
+            "patroni_postgres_running", "Whether PostgreSQL is in the running state (1) or not (0).", server.isRunning)
         page.add(
-            "patroni_postmaster_start_time", "gauge", "Epoch seconds since Postgres started.",
+            "patroni_postmaster_start_time", "gauge",
+            "Start time of the postmaster as a Unix timestamp, or 0 if unknown.",
             epochSecondsText(server.queryResult?.postmasterStartTime))
-        page.gauge("patroni_primary", "Value is 1 if this node is the leader, 0 otherwise.", server.role == .primary)
+        page.gauge(
+            "patroni_primary", "Whether this member has the primary role (1) or not (0).", server.role == .primary)
         var written = LSN.zero
         if case .primary(let position)? = server.queryResult?.recovery { written = position }
         page.add(
             "patroni_xlog_location", "counter",
-            "Current location of the Postgres transaction log, 0 if this node is not the leader.",
+            "WAL position of the primary in bytes. A replica reports 0.",
             String(written.number))
         page.gauge(
-            "patroni_standby_leader", "Value is 1 if this node is the standby_leader, 0 otherwise.",
+            "patroni_standby_leader", "Whether this member leads a standby cluster (1) or not (0).",
             server.role == .standbyLeader)
-        page.gauge("patroni_replica", "Value is 1 if this node is a replica, 0 otherwise.", server.role == .replica)
         page.gauge(
-            "patroni_sync_standby", "Value is 1 if this node is a sync standby, 0 otherwise.", server.isSyncStandby)
+            "patroni_replica", "Whether this member has the replica role (1) or not (0).", server.role == .replica)
         page.gauge(
-            "patroni_quorum_standby", "Value is 1 if this node is a quorum standby, 0 otherwise.",
+            "patroni_sync_standby", "Whether this member is a synchronous standby (1) or not (0).", server.isSyncStandby
+        )
+        page.gauge(
+            "patroni_quorum_standby", "Whether this member is a standby for quorum commit (1) or not (0).",
             server.isQuorumStandby)
     }
 
     private static func addReplicationMetrics(_ server: ServerSummary, to page: inout Page) {
         page.add(
             "patroni_xlog_received_location", "counter",
-            "Current location of the received Postgres transaction log, 0 if this node is not a replica.",
+            "Position in bytes up to which WAL was received. A primary reports 0.",
             String((server.receivedLSN ?? .zero).number))
         page.add(
             "patroni_xlog_replayed_location", "counter",
-            "Current location of the replayed Postgres transaction log, 0 if this node is not a replica.",
+            "Position in bytes up to which WAL was replayed. A primary reports 0.",
             String(server.replayedLSN.number))
         page.add(
             "patroni_xlog_replayed_timestamp", "gauge",
-            "Current timestamp of the replayed Postgres transaction log, 0 if null.",
+            "Commit time of the last replayed transaction as a Unix timestamp, or 0 if there is none.",
             epochSecondsText(server.standbyProgress?.replayedTimestamp))
         page.gauge(
-            "patroni_xlog_paused", "Value is 1 if the Postgres xlog is paused, 0 otherwise.",
+            "patroni_xlog_paused", "Whether WAL replay is paused (1) or not (0).",
             server.standbyProgress?.isReplayPaused ?? false)
         if server.queryResult != nil {
             page.gauge(
-                "patroni_postgres_streaming", "Value is 1 if Postgres is streaming, 0 otherwise.",
+                "patroni_postgres_streaming", "Whether the WAL receiver is streaming (1) or not (0).",
                 server.standbyProgress?.isStreaming == true)
             page.gauge(
                 "patroni_postgres_in_archive_recovery",
-                "Value is 1 if Postgres is replicating from archive, 0 otherwise.",
+                "Whether the replica restores WAL from the archive instead of streaming (1) or not (0).",
                 server.standbyProgress?.replicationState == "in archive recovery")
         }
         page.gauge(
-            "patroni_postgres_server_version", "Version of Postgres (if running), 0 otherwise.",
+            "patroni_postgres_server_version", "PostgreSQL's server_version_num, or 0 if unknown.",
             Int64(server.queryResult?.version ?? 0))
     }
 
@@ -113,32 +120,33 @@ enum Metrics {
         _ snapshot: StatusSnapshot, _ server: ServerSummary, _ now: Moment, to page: inout Page
     ) {
         page.gauge(
-            "patroni_cluster_unlocked", "Value is 1 if the cluster is unlocked, 0 if locked.",
+            "patroni_cluster_unlocked", "Whether the leader lock is free (1) or held (0).",
             snapshot.cluster?.isLeaderLockFree ?? true)
         page.gauge(
-            "patroni_failsafe_mode_is_active", "Value is 1 if failsafe mode is active, 0 if inactive.",
+            "patroni_failsafe_mode_is_active", "Whether failsafe mode is currently in effect (1) or not (0).",
             snapshot.isFailsafeActive(at: now))
         page.gauge(
-            "patroni_failsafe_mode_enabled", "Value is 1 if failsafe_mode is configured, 0 otherwise.",
+            "patroni_failsafe_mode_enabled", "Whether the failsafe_mode setting is on (1) or off (0).",
             snapshot.settings.isFailsafeModeEnabled)
         page.gauge(
-            "patroni_failsafe_member", "Value is 1 if the failsafe key lists this member, 0 otherwise.",
+            "patroni_failsafe_member", "Whether the failsafe key lists this member (1) or not (0).",
             snapshot.failsafeMembers?[snapshot.name] != nil)
         page.gauge(
-            "patroni_postgres_timeline", "Postgres timeline of this node (if running), 0 otherwise.",
+            "patroni_postgres_timeline", "Timeline ID that PostgreSQL reports, or 0 if unknown.",
             Int64(server.queryResult?.timeline?.rawValue ?? 0))
         page.gauge(
-            "patroni_dcs_last_seen", "Epoch timestamp when DCS was last contacted successfully by Patroni.",
+            "patroni_dcs_last_seen", "Time of the last response from the DCS as a Unix timestamp.",
             snapshot.dcsLastSeen)
         page.gauge(
-            "patroni_pending_restart", "Value is 1 if the node needs a restart, 0 otherwise.",
+            "patroni_pending_restart", "Whether a changed parameter requires a PostgreSQL restart (1) or not (0).",
             !(snapshot.pendingRestartReason?.isEmpty ?? true))
         page.gauge(
-            "patroni_is_paused", "Value is 1 if auto failover is disabled, 0 otherwise.", snapshot.settings.isPaused)
+            "patroni_is_paused", "Whether the cluster is in maintenance mode (1) or not (0).",
+            snapshot.settings.isPaused)
     }
 
     /// Adds the sealed failover metrics, but only if the settings allow sealed failover, so that other clusters get the
-    /// same page as from Patroni. An asynchronous cluster reports `patroni_successors` instead of
+    /// same metrics as from Patroni. An asynchronous cluster reports `patroni_successors` instead of
     /// `patroni_sealed_failover_possible`, because alert rules use the latter to recognize a synchronous cluster.
     private static func addSealedFailoverMetrics(_ snapshot: StatusSnapshot, to page: inout Page) {
         guard snapshot.settings.isSynchronous || snapshot.settings.allowsAsyncSealedFailover else { return }
@@ -173,7 +181,7 @@ enum Metrics {
         let values = names.enumerated().map { "\($0.offset)=\($0.element)" }.joined(separator: ", ")
         let number = server.state.flatMap { MemberState.allCases.firstIndex(of: $0) } ?? -1
         page.add(
-            "patroni_postgres_state", "gauge", "Numeric representation of Postgres state.", String(number),
+            "patroni_postgres_state", "gauge", "State of PostgreSQL as a code, or -1 if unknown.", String(number),
             extra: "Values: \(values)")
     }
 

@@ -59,6 +59,8 @@ package struct ServerResponse: Sendable {
     /// An HTML page for a protocol error. `message` replaces the reason phrase.
     package static func errorPage(_ status: Int, message: String? = nil) -> Self {
         let reason = ReasonPhrase.of(status)
+        // patronictl matches this text to detect an agent without `/switchover` (API-013).
+        let explanation = status == 501 ? "Server does not support this operation" : reason
         let page = """
             <!DOCTYPE HTML>
             <html lang="en">
@@ -67,7 +69,7 @@ package struct ServerResponse: Sendable {
             <h1>Error response</h1>
             <p>Error code: \(status)</p>
             <p>Message: \(escaped(message ?? reason)).</p>
-            <p>Error code explanation: \(status) - \(ReasonPhrase.explanation(of: status)).</p>
+            <p>Error code explanation: \(status) - \(explanation).</p>
             </body>
             </html>
 
@@ -105,22 +107,6 @@ enum ReasonPhrase {
         case 502: "Bad Gateway"
         case 503: "Service Unavailable"
         default: status < 400 ? "OK" : "Error"
-        }
-    }
-
-    static func explanation(of status: Int) -> String {
-        switch status {
-        case 400: "Bad request syntax or unsupported method"
-        case 408: "Request timed out; try again later"
-        case 409: "Request conflict"
-        case 411: "Client must specify Content-Length"
-        case 413: "Entity is too large"
-        case 431: "The server is unwilling to process the request because its header fields are too large"
-        // Do not reword this sentence, because clients match its exact text (API-013).
-        case 501: "Server does not support this operation"
-        case 502: "Invalid responses from another server/proxy"
-        case 503: "The server cannot process the request due to a high load"
-        default: of(status)
         }
     }
 }
