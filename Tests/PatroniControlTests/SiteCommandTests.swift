@@ -1,6 +1,7 @@
 // Sites in the member table, in `what-if` and in rolling restarts.
 // Facts: NEXT-007, NEXT-008, NEXT-009, NEXT-016.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniSupport

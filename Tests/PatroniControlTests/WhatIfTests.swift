@@ -1,5 +1,6 @@
 // What may stand behind `what-if`, and how `ready` ends when nobody can tell.
 
+import PatroniAssessment
 import Testing
 
 @testable import PatroniClusterModel

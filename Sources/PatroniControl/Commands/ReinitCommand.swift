@@ -2,6 +2,7 @@
 // failure.
 
 import ArgumentParser
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniHTTP

@@ -1,5 +1,6 @@
 // Measures the write downtime of an upgrade or a restore.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniPlatform

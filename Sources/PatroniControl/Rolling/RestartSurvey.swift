@@ -1,5 +1,6 @@
 // A snapshot of the cluster, and the conditions under which a rolling restart can take its next step.
 
+import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniHA
