@@ -18,6 +18,16 @@ PHRASES = {
 }
 # The Debian packages whose archives scripts/link-portable links, with the licence of the library itself.
 DEBIAN_ARCHIVES = {'libyaml-dev': 'MIT', 'libsqlite3-dev': 'blessing', 'zlib1g-dev': 'Zlib'}
+# The standard licence texts, for code whose licence neither the toolchain nor the checkouts contain.
+STANDARD_LICENCES = ROOT / 'scripts/licences'
+USHET_REVISION = 'c09e0acafd86720efe42dc15c63e0cc228244c32'
+# The projects from which FoundationEssentials derives code, with their licences and copyright holders.
+FOUNDATION_CREDITS = {
+    'swift-foundation-uuid': ('BSD-3-Clause', '2004 Apple Computer, Inc.'),
+    'swift-extras-base64': ('Apache-2.0', 'Fabian Fett'),
+    'fastbase64': ('BSD-2-Clause', '2015-2016 Wojciech Muła, Alfred Klomp, Daniel Lemire'),
+    'stringencoders': ('MIT', '2016 Nick Galbreath'),
+}
 
 
 class LicenceError(Exception):
@@ -78,8 +88,19 @@ def swift_packages(build: Path) -> Iterator[Library]:
         yield Library('swift', name, state['version'], ' AND '.join(dict.fromkeys(map(identify, licences))),
                       {str(path.relative_to(checkout)): read(path) for path in files},
                       f'git+{url}@{state["revision"]}', f'pkg:swift/{url.removeprefix("https://")}@{state["version"]}')
+        if name == 'swift-nio':
+            yield ushet(checkout / 'Sources/CNIOAtomics/src/cpp_magic.h')
         if name == 'swift-nio-ssl':
             yield boringssl(checkout / 'Sources/CNIOBoringSSL', read(licences[0]))
+
+
+def ushet(header: Path) -> Library:
+    """swift-nio bundles one header of uSHET, and only links to its licence."""
+    if USHET_REVISION not in read(header):
+        raise LicenceError(f'"{header}" is from an unknown revision\nHINT: Review its licence, and update scripts/linked_libraries.py.')
+    text = f'Copyright (c) 2014 Thomas Nixon, Jonathan Heathcote\n\n{read(STANDARD_LICENCES / "MIT.txt")}'
+    return Library('bundled', 'uSHET', USHET_REVISION, 'MIT', {header.name: text},
+                   f'git+https://github.com/18sg/uSHET@{USHET_REVISION}')
 
 
 def boringssl(directory: Path, apache: str) -> Library:
@@ -111,8 +132,8 @@ def debian_purl(fields: dict[str, str]) -> str:
     return f'pkg:deb/debian/{fields["Package"]}@{version}?arch={fields["Architecture"]}'
 
 
-def swift_runtime() -> Library:
-    """The standard library, Dispatch and FoundationEssentials, which share the toolchain's licence."""
+def swift_runtime() -> Iterator[Library]:
+    """The standard library, Dispatch and FoundationEssentials, which share the toolchain's licence, and the third-party code in them."""
     if CROSS:
         version, = (row['Version'] for row in debian_packages(read(CROSS / 'root/status')) if row['Package'] == 'swiftlang')
         path = CROSS / 'root/usr/share/doc/swiftlang/copyright'
@@ -122,7 +143,12 @@ def swift_runtime() -> Library:
         # The second path is that of Debian's toolchain.
         paths = Path(target['paths']['runtimeResourcePath'], '../../share/swift/LICENSE.txt'), Path('/usr/share/doc/swiftlang/copyright')
         path = next(filter(Path.exists, paths), paths[0])
-    return Library('swift', 'swift-runtime', version, 'Apache-2.0 WITH Swift-exception', {path.name: read(path)})
+    yield Library('swift', 'swift-runtime', version, 'Apache-2.0 WITH Swift-exception', {path.name: read(path)})
+    # swift-foundation records no upstream versions, so its copies are identified by its own version and location.
+    source = 'git+https://github.com/swiftlang/swift-foundation'
+    for name, (licence, holder) in FOUNDATION_CREDITS.items():
+        terms = read(path if licence == 'Apache-2.0' else STANDARD_LICENCES / f'{licence}.txt')
+        yield Library('bundled', name, version, licence, {licence: f'Copyright (c) {holder}\n\n{terms}'}, source)
 
 
 def portable_libraries() -> Iterator[Library]:
@@ -143,4 +169,4 @@ def portable_libraries() -> Iterator[Library]:
 
 
 def linked_libraries(*, is_portable: bool) -> list[Library]:
-    return [*swift_packages(build_directory()), swift_runtime(), *(portable_libraries() if is_portable else [])]
+    return [*swift_packages(build_directory()), *swift_runtime(), *(portable_libraries() if is_portable else [])]

@@ -15,7 +15,7 @@ Release: 1
 Summary: High availability for PostgreSQL, compatible with Patroni
 Group: Applications/Databases
 # scripts/test-dist compares this list with the SBOM.
-License: MIT AND Apache-2.0 AND Apache-2.0 WITH Swift-exception AND blessing AND Zlib AND GPL-3.0-only WITH GCC-exception-3.1
+License: MIT AND Apache-2.0 AND Apache-2.0 WITH Swift-exception AND BSD-2-Clause AND BSD-3-Clause AND blessing AND Zlib AND GPL-3.0-only WITH GCC-exception-3.1
 Packager: %{package_maintainer}
 %{?package_url:URL: %{package_url}}
 Provides: patroni = 4.1.5
