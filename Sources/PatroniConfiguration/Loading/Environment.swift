@@ -196,22 +196,17 @@ struct EnvironmentReader {
 
     private enum VariableValueType { case text, number, list, table, flag }
 
-    private static let valueTypesByNameSuffix: [String: VariableValueType] = {
-        var all: [String: VariableValueType] = ["PORT": .number]
-        let texts = [
-            "HOST", "URL", "PROXY", "PROTOCOL", "SRV", "SRV_SUFFIX", "CACERT", "CERT", "KEY", "KEY_PASSWORD",
-            "USE_SSL", "TOKEN", "DC", "CONSISTENCY", "SERVICE_CHECK_INTERVAL", "SERVICE_CHECK_TLS_SERVER_NAME",
-            "NAMESPACE", "CONTEXT", "SCOPE_LABEL", "ROLE_LABEL", "LEADER_LABEL_VALUE", "FOLLOWER_LABEL_VALUE",
-            "STANDBY_LEADER_LABEL_VALUE", "TMP_ROLE_LABEL", "POD_IP", "GROUP", "DATABASE",
-        ]
-        for suffix in texts { all[suffix] = .text }
-        for suffix in ["HOSTS", "PORTS", "CHECKS", "SERVICE_TAGS", "RETRIABLE_HTTP_CODES"] { all[suffix] = .list }
-        for suffix in ["LABELS", "SET_ACLS", "AUTH_DATA", "BOOTSTRAP_LABELS"] { all[suffix] = .table }
-        for suffix in ["USE_PROXIES", "REGISTER_SERVICE", "USE_ENDPOINTS", "BYPASS_API_SERVICE", "VERIFY"] {
-            all[suffix] = .flag
-        }
-        return all
-    }()
+    private static let valueTypesByNameSuffix: [String: VariableValueType] = [
+        "AUTH_DATA": .table, "BOOTSTRAP_LABELS": .table, "BYPASS_API_SERVICE": .flag, "CACERT": .text, "CERT": .text,
+        "CHECKS": .list, "CONSISTENCY": .text, "CONTEXT": .text, "DATABASE": .text, "DC": .text,
+        "FOLLOWER_LABEL_VALUE": .text, "GROUP": .text, "HOST": .text, "HOSTS": .list, "KEY": .text,
+        "KEY_PASSWORD": .text, "LABELS": .table, "LEADER_LABEL_VALUE": .text, "NAMESPACE": .text, "POD_IP": .text,
+        "PORT": .number, "PORTS": .list, "PROTOCOL": .text, "PROXY": .text, "REGISTER_SERVICE": .flag,
+        "RETRIABLE_HTTP_CODES": .list, "ROLE_LABEL": .text, "SCOPE_LABEL": .text, "SERVICE_CHECK_INTERVAL": .text,
+        "SERVICE_CHECK_TLS_SERVER_NAME": .text, "SERVICE_TAGS": .list, "SET_ACLS": .table, "SRV": .text,
+        "SRV_SUFFIX": .text, "STANDBY_LEADER_LABEL_VALUE": .text, "TMP_ROLE_LABEL": .text, "TOKEN": .text, "URL": .text,
+        "USE_ENDPOINTS": .flag, "USE_PROXIES": .flag, "USE_SSL": .text, "VERIFY": .flag,
+    ]
 
     /// Splits `CONSUL_HOST` into the section `consul` and the key `host`. Returns nil if the name has no known form.
     private static func splitIntoSectionAndKey(_ variable: String) -> (

@@ -8,7 +8,7 @@ import PatroniSupport
 
 struct DemoteClusterCommand: ChangeCommand {
     static let configuration = CommandConfiguration(
-        commandName: "demote-cluster", abstract: "Demote the cluster to a standby cluster")
+        commandName: "demote-cluster", abstract: "Turn this cluster into a standby cluster")
 
     @ParentCommand var patronictl: Patronictl
     @Argument(help: .optionalClusterName) var clusterName: String?

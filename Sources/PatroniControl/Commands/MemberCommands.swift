@@ -13,7 +13,7 @@ struct ReloadCommand: ChangeCommand {
     @Argument(help: "Cluster name") var clusterName: String
     @Argument(help: "Member names") var memberNames: [String] = []
     @OptionGroup var group: GroupOption
-    @Option(name: [.customLong("role"), .customShort("r")], help: "Reload only members with this role")
+    @Option(name: [.customLong("role"), .customShort("r")], help: "Role of the members to reload")
     var role = MemberRoleFilter.any
     @OptionGroup var force: ForceOption
 

@@ -40,7 +40,7 @@ struct DSNCommand: ControlCommand {
         commandName: "dsn", abstract: "Print the connection string (DSN) of a member, by default the leader")
 
     @ParentCommand var patronictl: Patronictl
-    @Option(name: [.customLong("role"), .customShort("r")], help: "Print the DSN of any member with this role")
+    @Option(name: [.customLong("role"), .customShort("r")], help: "Role of the member whose DSN is printed")
     var role: MemberRoleFilter?
     @Option(name: [.customLong("member"), .customShort("m")], help: "Print the DSN of this member")
     var member: String?

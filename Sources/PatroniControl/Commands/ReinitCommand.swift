@@ -21,7 +21,7 @@ struct ReinitCommand: ChangeCommand {
     @OptionGroup var force: ForceOption
     @Flag(name: .customLong("from-leader"), help: "Take a base backup from the leader, even if backups are set up")
     var fromLeader = false
-    @Flag(name: .customLong("wait"), help: "Wait until reinitialization completes")
+    @Flag(name: .customLong("wait"), help: "Follow the progress, and exit when the members have been rebuilt")
     var wait = false
 
     func plan(_ session: ControlSession) async throws(ControlError) -> (any ClusterChange)? {

@@ -16,7 +16,7 @@ struct RestartCommand: ChangeCommand {
     @Argument(help: "Cluster name") var clusterName: String
     @Argument(help: "Member names") var memberNames: [String] = []
     @OptionGroup var group: GroupOption
-    @Option(name: [.customLong("role"), .customShort("r")], help: "Restart only members with this role")
+    @Option(name: [.customLong("role"), .customShort("r")], help: "Role of the members to restart")
     var role = MemberRoleFilter.any
     @Flag(name: .customLong("any"), help: "Restart only one of the selected members, chosen at random")
     var onlyOne = false
@@ -33,7 +33,7 @@ struct RestartCommand: ChangeCommand {
     @Option(
         name: .customLong("timeout"),
         help: """
-            Restart timeout. When it expires, return an error and, if necessary, fail over. With --rolling, the \
+            Time limit for the restart. A primary that exceeds it can be replaced by a failover. With --rolling, the \
             limit for each restart and for each wait for a healthy cluster (default: 5min)
             """)
     var timeout: String?
