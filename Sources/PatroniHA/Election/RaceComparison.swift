@@ -74,9 +74,11 @@ enum RaceComparison {
         ) { situation in
             // A rebuilt member also yields to one that cannot be elected, whose commits its promotion would destroy.
             let isRebuilt = situation.observation.isUnconfirmedClone == true
+            // `/failsafe` lists names. Only data that has streamed from a leader is known not to be an old backup.
+            let hasStreamed = situation.ruleState.lastLeaderStreamedFrom != nil
             return competingPeers(situation).first {
                 isPeerAhead($0, situation) && !isFormerSyncLeader($0, situation)
-                    && (isRebuilt || canJoinRace($0, situation) && !isVoterOnly($0, situation))
+                    && (isRebuilt || (canJoinRace($0, situation) || !hasStreamed) && !isVoterOnly($0, situation))
             }
             .map { .endCycle(.peerIsAhead($0.name), again: .seconds(1)) }
         },
@@ -209,8 +211,8 @@ enum RaceComparison {
         }
     }
 
-    /// Whether the peer can join the leader race. A peer that `/failsafe` does not list is excluded, even if it has
-    /// more WAL. A peer can be in that state if it kept streaming while disconnected from the DCS.
+    /// Whether the peer can join the leader race. `/failsafe` does not list a peer that has been disconnected from the
+    /// DCS, although it might have kept streaming.
     private static func canJoinRace(_ peer: PeerStatus, _ situation: Situation) -> Bool {
         !situation.promotionEligibility.isMissingFromFailsafeKey(peer.name)
     }

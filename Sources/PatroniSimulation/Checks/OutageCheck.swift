@@ -71,7 +71,9 @@ struct OutageCheck {
             guard member.agentProcess != nil, let wal = world.postgresServers[ServerID(member.index)].files?.wal,
                 wal != world.repositoryBackup?.wal, wal.timeline >= cluster.timeline ?? Timeline(1)
             else { return false }
+            let failsafe = cluster.failsafe ?? [:]
             return (cluster.sync.isEmpty || cluster.sync.contains(member.name))
+                && (failsafe.isEmpty || failsafe[member.name] != nil)
                 && wal.end.lag(behind: cluster.status.leaderLSN ?? .zero) <= maximumLag
         }
     }

@@ -332,7 +332,10 @@ extension SimulationWorld {
         // Wait 20 s before removing a `/initialize` key left by a failed bootstrap, so that restarted agents can first
         // publish their state.
         schedule(after: .seconds(20)) { self.removeAbandonedInitializeKey() }
-        if repositoryBackup != nil { schedule(after: .seconds(90)) { self.failOverIfLostDiskLeftNoCandidate() } }
+        if repositoryBackup != nil {
+            schedule(after: .seconds(90)) { self.failOverIfLostDiskLeftNoCandidate() }
+            schedule(after: .seconds(150)) { self.reinitializeReplicasOlderThanRestoredPrimary() }
+        }
         invariantChecker.beginConvergenceChecks(self)
     }
 }

@@ -29,6 +29,16 @@ extension SimulationWorld {
         }
         if let best = members.indices.max(by: { progress($0) < progress($1) }) { execute(.failover(to: best)) }
     }
+
+    /// A primary that was restored from the repository has no WAL from before its backup, and the model has no archive.
+    func reinitializeReplicasOlderThanRestoredPrimary() {
+        guard let start = repositoryBackup?.checkpoint, let leader = dcs.cluster.leader?.name,
+            let primary = postgresServers.server(named: leader), postgresServers[primary].oldestRetainedLSN == start
+        else { return }
+        for member in members.indices where postgresServers[ServerID(member)].files?.wal.end ?? start < start {
+            execute(.reinitialize(member, force: false))
+        }
+    }
 }
 
 extension ModelPostgresServers {

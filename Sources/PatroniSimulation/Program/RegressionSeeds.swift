@@ -190,6 +190,8 @@ enum RegressionSeeds {
         SimulationID(seed: 6, mode: .outages),
         // The same, while that copy was still starting.
         SimulationID(seed: 126, mode: .outages),
+        // The same, if `/failsafe` listed only the rebuilt leader.
+        SimulationID(seed: 926, mode: .outages),
     ]
 
     /// Seeds that still violate an invariant because their bug is not fixed. The simulator prints these violations but
