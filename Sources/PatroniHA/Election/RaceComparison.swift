@@ -74,11 +74,11 @@ enum RaceComparison {
         ) { situation in
             // A rebuilt member also yields to one that cannot be elected, whose commits its promotion would destroy.
             let isRebuilt = situation.observation.isUnconfirmedClone == true
-            // `/failsafe` lists names. Only data that has streamed from a leader is known not to be an old backup.
-            let hasStreamed = situation.ruleState.lastLeaderStreamedFrom != nil
+            // `/failsafe` has listed this member's name for its previous data.
+            let isRestored = situation.observation.wasRestoredWithoutLeader == true
             return competingPeers(situation).first {
                 isPeerAhead($0, situation) && !isFormerSyncLeader($0, situation)
-                    && (isRebuilt || (canJoinRace($0, situation) || !hasStreamed) && !isVoterOnly($0, situation))
+                    && (isRebuilt || (canJoinRace($0, situation) || isRestored) && !isVoterOnly($0, situation))
             }
             .map { .endCycle(.peerIsAhead($0.name), again: .seconds(1)) }
         },

@@ -50,6 +50,8 @@ package struct Observation: Sendable, Hashable, Codable {
     package var postgresSuspendedSince: Moment?
     /// Whether `/sync` lists this member for data that has been replaced since, and so proves nothing about it.
     package var isUnconfirmedClone: Bool?
+    /// Whether the data has been replaced, and no other member has been the leader since. It might be an old backup.
+    package var wasRestoredWithoutLeader: Bool?
     /// Whether ``Job/prepareHandover(_:)`` has yet to run for the current switchover or failover request.
     package var needsHandoverPreparation: Bool?
     /// Whether that job has finished for the current request.
@@ -66,7 +68,7 @@ package struct Observation: Sendable, Hashable, Codable {
             watchdogProblem, isAgentShuttingDown = "isShuttingDown"
         case failsafe, sealedFailover = "sealing", nameConflict, dcsRollback = "rollback", hasPendingPromotionRequest =
             "hasPromotionRequest", postgresSuspendedSince = "suspendedSince", isUnconfirmedClone,
-            needsHandoverPreparation, isHandoverPrepared, failedUpstream, savedUnfencedLeader
+            needsHandoverPreparation, isHandoverPrepared, failedUpstream, savedUnfencedLeader, wasRestoredWithoutLeader
     }
 
     package init(

@@ -79,6 +79,7 @@ final class ObservationBuilder {
         observation.watchdogProblem = leaseGuard.stepDownReason
         observation.sealedFailover = seals.snapshotForRules
         observation.isUnconfirmedClone = cloneGuard.isListedForPreviousData ? true : nil
+        observation.wasRestoredWithoutLeader = cloneGuard.wasRestoredWithoutLeader ? true : nil
         if case .cluster(let state) = view, let request = state.failover {
             observation.needsHandoverPreparation = request == jobs.preparedRequest ? nil : true
             observation.isHandoverPrepared = request == jobs.preparedRequest ? true : nil

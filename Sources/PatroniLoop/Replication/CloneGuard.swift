@@ -31,10 +31,17 @@ final class CloneGuard {
             && cluster.current.map { $0.sync.contains(config.memberName) } ?? true
     }
 
+    /// With asynchronous replication, a clone stays unconfirmed until the cluster has a leader again.
+    var wasRestoredWithoutLeader: Bool {
+        postgres.latest.isUnconfirmedClone && !config.settings.isSynchronous && !config.settings.isStandbyCluster
+            && !postgres.status.isPrimary
+            && [nil, config.memberName].contains(cluster.current?.leaderName)
+    }
+
     /// Confirms a running clone if `/sync` does not list it. Any later entry then refers to the new data.
     func confirmIfUnlisted() async {
         guard postgres.latest.isUnconfirmedClone, let server = postgres.status.running, let state = cluster.current,
-            server.isPrimary || !state.sync.contains(config.memberName)
+            server.isPrimary || !state.sync.contains(config.memberName), !wasRestoredWithoutLeader
         else { return }
         if await bootstrapper.confirmClone(by: time.now + .seconds(1)) { postgres.recordCloneConfirmed() }
     }

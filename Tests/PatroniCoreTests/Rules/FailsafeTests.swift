@@ -88,11 +88,13 @@ import Testing
             "whoever is not in the map waits for us, however far it is",
             beta.cluster {
                 $0.failsafe = ["alpha": "http://alpha:8008/patroni", "beta": "http://beta:8008/patroni"]
-            }, memory: { $0.update(with: .standby) }, world: { $0.peers = [.standby("gamma", at: 101)] },
-            fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
+            }, world: { $0.peers = [.standby("gamma", at: 101)] }, fires: "leader-race/healthiest",
+            doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
-            "a listed member that might have been restored from a backup yields to an unlisted one with more WAL",
-            beta.cluster { $0.failsafe = ["beta": "http://beta:8008/patroni"] },
+            "a listed member that was restored from a backup yields to an unlisted one with more WAL",
+            beta.cluster { $0.failsafe = ["beta": "http://beta:8008/patroni"] }.with {
+                $0.wasRestoredWithoutLeader = true
+            },
             world: { $0.peers = [.standby("gamma", at: 101)] }, fires: "leader-race/peer-is-ahead",
             then: .settles(.peerIsAhead("gamma"))),
         Row(
