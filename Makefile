@@ -90,7 +90,10 @@ test-extended: install-dependencies build-tests test-servers ## run the tests on
 	    || echo "not run: the major upgrade tests, because PostgreSQL 17 could not be installed"
 	$(RUN_TESTS) $(EXTENDED_ROWS)
 
-test-all: test test-extended ## both
+# The tiers use the same ports, so they must not be prerequisites, which `make -j` runs concurrently.
+test-all: ## both
+	$(MAKE) test
+	$(MAKE) test-extended
 
 test-lab: install-dependencies ## the tests of harness/lab, with real etcd and PostgreSQL
 	PYTHONPATH=harness python3 -B -m unittest discover -s Tests/Lab
