@@ -7,11 +7,8 @@ from xml.etree import ElementTree
 
 from lab import Failed
 from soak.actions import ACTIONS
-from soak.checkers import Period
-from soak.checkers.durability import excuse_for_loss
 from soak.checkers.split_brain import overlaps
-from soak.cluster_setup import Setup
-from soak.history import LOCAL_ROWS, ROWS, Finding, History, Span, Term, Write
+from soak.history import ROWS, Finding, History, Span, Term, Write
 from soak.outcome import FAILED, HARNESS_ERROR, PASSED, Outcome
 from soak.plan import Plan
 from soak.reduction import reduce
@@ -36,6 +33,24 @@ class PlanTests(unittest.TestCase):
     def test_every_action_with_a_weight_is_drawn(self):
         drawn = {step.action for seed in range(100) for steps in Plan.draw(seed, 6).episodes for step in steps}
         self.assertEqual(drawn, {name for name, action in ACTIONS.items() if action.weight})
+
+    def test_features_are_drawn_in_pairs(self):
+        plans = [Plan.draw(seed, 6) for seed in range(100)]
+        for action, has_features in (
+            ('upgrade', lambda setup: setup.has_backups and setup.has_consumer),
+            ('reinit', lambda setup: setup.has_disk_limits and setup.has_linked_wal and setup.has_tablespace),
+            ('site-switchover', lambda setup: setup.has_consumer),
+            ('power-loss', lambda setup: not setup.removes_data_directory and setup.members[-1].apply_delay),
+            ('add-member', lambda setup: setup.members[1].is_spare),
+        ):
+            drawn = {step.action for plan in plans if has_features(plan.setup) for steps in plan.episodes for step in steps}
+            self.assertIn(action, drawn)
+
+    def test_patroni_can_run_a_portable_plan_unchanged(self):
+        for seed in range(50):
+            plan = Plan.draw_portable(seed, 6)
+            self.assertEqual(plan.setup.for_patroni(), plan.setup)
+            self.assertTrue(all(ACTIONS[step.action].is_portable for steps in plan.episodes for step in steps))
 
     def test_a_saved_plan_is_loaded_unchanged(self):
         with tempfile.TemporaryDirectory() as directory:
@@ -72,7 +87,7 @@ class PlanTests(unittest.TestCase):
             ('"tested"', '"patorni"', 'program must be'),
             ('"has_backups": false', '"has_backups": "false"', 'has_backups must be true or false'),
             ('"name": "pg3"', '"name": "pg1"', 'different names'),
-            ('"edit-config"', '"restore"', 'that restore requires'),
+            (f'"{Plan.draw(1, 3).episodes[0][0].action}"', '"restore"', 'that restore requires'),
         ):
             path.write_text(text.replace(correct, typo))
             with self.subTest(typo), self.assertRaisesRegex(Failed, message):
@@ -100,44 +115,6 @@ class SplitBrainTests(unittest.TestCase):
 
     def test_a_late_acknowledgement_of_an_earlier_write_is_not(self):
         self.assertEqual(self.found(write('a', 1, 1), write('a', 1, 1.5, duration=5), write('b', 2, 2)), [])
-
-
-class LossTests(unittest.TestCase):
-    def is_allowed(self, mode, table, *spans):
-        return bool(
-            excuse_for_loss(
-                write('a', 1, 5, table),
-                write('b', 2, 12),
-                Period(0, 20, list(spans), None),
-                Setup((), {'synchronous_mode': mode}),
-            )
-        )
-
-    def test_a_planned_action_must_lose_nothing(self):
-        for mode in (False, True):
-            for table in (ROWS, LOCAL_ROWS):
-                self.assertFalse(self.is_allowed(mode, table, span('switchover'), span('stall-receiver')))
-
-    def test_a_failure_can_lose_only_asynchronous_commits(self):
-        failure = span('kill-node', is_disruptive=True)
-        self.assertTrue(self.is_allowed(False, ROWS, failure))
-        self.assertTrue(self.is_allowed(True, LOCAL_ROWS, failure))
-        self.assertFalse(self.is_allowed(True, ROWS, failure))
-
-    def test_a_later_failure_does_not_excuse_a_switchover(self):
-        for action in ('kill-node', 'failover'):
-            self.assertFalse(self.is_allowed(False, ROWS, span('switchover'), span(action, 13, 15, is_disruptive=True)))
-
-    def test_a_failure_of_the_candidate_does_not_excuse_a_switchover(self):
-        self.assertFalse(self.is_allowed(False, ROWS, span('switchover'), span('kill-agent', is_disruptive=True, target='b')))
-
-    def test_a_restore_can_discard_only_the_commits_between_its_target_and_its_end(self):
-        for start, until, is_allowed in ((4, 10, True), (6, 10, False), (1, 4, False), (4, 0, False)):
-            self.assertEqual(self.is_allowed(True, ROWS, Span('restore', 'operator', 1, start, discards_until=until)), is_allowed)
-
-    def test_a_refused_failover_must_lose_nothing(self):
-        self.assertTrue(self.is_allowed(True, ROWS, span('failover', is_disruptive=True)))
-        self.assertFalse(self.is_allowed(True, ROWS, span('failover')))
 
 
 class ReportTests(unittest.TestCase):

@@ -16,7 +16,7 @@ from collections import defaultdict
 from pathlib import Path
 
 from lab import ROOT
-from soak.cluster import check_requirements
+from soak.deployment import check_requirements
 from soak.tables import table
 
 from . import operations

@@ -16,7 +16,7 @@ from .plan import Plan
 from .programs import Programs
 
 SCRIPT = ROOT / 'scripts/soak'
-# The files that remain after a run has passed.
+# The files that remain after a run has passed without any finding.
 SUMMARY_FILES = {'plan.json', 'outcome.json', 'timeline.txt', 'timeline.svg'}
 
 
@@ -46,12 +46,12 @@ def run_processes(commands: Iterable[tuple[Path, Sequence[object]]], jobs: int) 
 
 
 def run_plans(
-    plans: Iterable[tuple[Path, Plan]], programs: Programs, jobs: int, keeps_logs: bool = False
+    plans: Iterable[tuple[Path, Plan, Programs]], jobs: int, keeps_logs: bool = False
 ) -> Generator[tuple[Path, Outcome], None, None]:
     """Run each plan in its directory, which must not exist."""
 
     def commands() -> Iterator[tuple[Path, Sequence[object]]]:
-        for directory, plan in plans:
+        for directory, plan, programs in plans:
             if plan.setup.dcs == 'kubernetes':
                 kubernetes.install()
             directory.mkdir(parents=True)
@@ -64,7 +64,7 @@ def run_plans(
             error = f'the run exited with status {status}: {(directory / "harness.log").read_text()}'
             Outcome(plan.seed, str(plan.setup), errors=[error]).save(directory)
         outcome = Outcome.load(directory)
-        if outcome.verdict == PASSED and not keeps_logs:
+        if outcome.verdict == PASSED and not outcome.findings and not keeps_logs:
             for path in [path for path in directory.iterdir() if path.name not in SUMMARY_FILES]:
                 shutil.rmtree(path) if path.is_dir() else path.unlink()
         yield directory, outcome

@@ -1,6 +1,7 @@
 """Runs real clusters under random, overlapping operator actions, faults and slowness. See docs/dev/soak.md.
 
-Exit status: 0 if all runs have passed, 1 after a bug in the product, 2 after an error of the harness or a usage error.
+Exit status: 0 if all runs have passed, 1 after a bug in the product or an incomplete run, 2 after an error of the harness or a
+usage error.
 """
 
 from __future__ import annotations
@@ -23,8 +24,9 @@ from lab import Failed, kubernetes
 from . import benchmarks, tables
 from .actions import ACTIONS
 from .campaign import describe, run_plans, run_processes
-from .cluster import check_requirements
-from .outcome import FAILED, HARNESS_ERROR, Outcome
+from .comparison import Comparison
+from .deployment import check_requirements
+from .outcome import FAILED, HARNESS_ERROR, INCOMPLETE, Outcome
 from .plan import DCS_TYPES, Plan
 from .programs import Programs
 from .reduction import reduce
@@ -43,13 +45,14 @@ def _prepare(options: argparse.Namespace) -> tuple[Programs, Path]:
 
 def _exit_status(outcomes: Iterable[Outcome]) -> int:
     verdicts = {outcome.verdict for outcome in outcomes}
-    return 1 if FAILED in verdicts else 2 if HARNESS_ERROR in verdicts else 0
+    return 1 if verdicts & {FAILED, INCOMPLETE} else 2 if HARNESS_ERROR in verdicts else 0
 
 
 def _run_campaign(options: argparse.Namespace, plans: Callable[[Path, list[Outcome]], Iterable[tuple[Path, Plan]]]) -> int:
     (programs, output), outcomes = _prepare(options), list[Outcome]()
+    runs = ((directory, plan, programs) for directory, plan in plans(output, outcomes))
     try:
-        with contextlib.closing(run_plans(plans(output, outcomes), programs, options.jobs, options.keep)) as results:
+        with contextlib.closing(run_plans(runs, options.jobs, options.keep)) as results:
             for directory, outcome in results:
                 outcomes.append(outcome)
                 print(describe(directory, outcome, programs), flush=True)
@@ -76,6 +79,22 @@ def _run(options: argparse.Namespace) -> int:
     return _run_campaign(options, plans)
 
 
+def _compare(options: argparse.Namespace) -> int:
+    if not options.patroni:
+        raise Failed('the comparison requires --patroni')
+    programs, output = _prepare(options)
+    seeds = options.seeds or random.sample(range(10**6, 10**9), 10)
+    plans = [Plan.draw_portable(seed, options.episodes, options.only, options.dcs) for seed in seeds]
+    if not (plans := [plan for plan in plans if plan.episodes]):
+        raise Failed('no seed allows the selected actions on both products')
+    comparison = Comparison(programs, output, options.jobs)
+    differences = comparison.run(plans)
+    report = comparison.report(differences)
+    (output / 'comparison.md').write_text(report + '\n')
+    print(report)
+    return int(any(not difference.explanation for difference in differences)) or _exit_status(comparison.binding_outcomes)
+
+
 def _replay(options: argparse.Namespace) -> int:
     plan = Plan.load(options.plan)
     return _run_campaign(
@@ -93,8 +112,8 @@ def _reduce(options: argparse.Namespace) -> int:
     (programs, output), numbers, kind = _prepare(options), itertools.count(1), findings[0].kind
 
     def first_failing(plans: Sequence[Plan]) -> Plan | None:
-        attempts = ((output / f'attempt-{next(numbers)}', plan) for plan in plans for _ in range(options.times))
-        with contextlib.closing(run_plans(attempts, programs, options.jobs)) as results:
+        attempts = ((output / f'attempt-{next(numbers)}', plan, programs) for plan in plans for _ in range(options.times))
+        with contextlib.closing(run_plans(attempts, options.jobs)) as results:
             for directory, result in results:
                 if any(finding.kind == kind and finding.is_failure for finding in result.findings):
                     print(f'{kind} also occurs in {directory}', flush=True)
@@ -219,13 +238,15 @@ def _parser() -> argparse.ArgumentParser:
         return subparser
 
     run = command('run', _run, 'run the plans of given or random seeds')
-    run.add_argument('--seeds', type=_seeds, help='such as 1-20,33 (default: random seeds)')
     run.add_argument(
         '--hours', type=_hours, default=1, help='without --seeds, start no run after this many cluster hours (default: 1)'
     )
-    run.add_argument('--dcs', choices=DCS_TYPES, default='etcd3', help='the DCS (default: etcd3)')
-    run.add_argument('--episodes', type=_positive, default=6, help='episodes per seed (default: 6)')
-    run.add_argument('--only', type=_some_of(ACTIONS), default=(), metavar='ACTIONS', help='some of: ' + ', '.join(ACTIONS))
+    compare = command('compare', _compare, 'run the same plans on the build and on Patroni, and fail where the build is worse')
+    for one in (run, compare):
+        one.add_argument('--seeds', type=_seeds, help='such as 1-20,33 (default: random seeds)')
+        one.add_argument('--dcs', choices=DCS_TYPES, default='etcd3', help='the DCS (default: etcd3)')
+        one.add_argument('--episodes', type=_positive, default=6, help='episodes per seed (default: 6)')
+        one.add_argument('--only', type=_some_of(ACTIONS), default=(), metavar='ACTIONS', help='some of: ' + ', '.join(ACTIONS))
     replay = command('replay', _replay, 'run a saved plan')
     replay.add_argument('plan', type=Path)
     replay.add_argument('--times', type=_positive, default=1, help='number of runs (default: 1)')

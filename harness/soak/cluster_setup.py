@@ -12,19 +12,29 @@ from lab.kubernetes import pod_names
 TESTED, PREVIOUS, PATRONI = 'tested', 'previous', 'patroni'
 # The Kubernetes objects that hold the cluster's state. With a Lease, all keys except the leader lock are in Endpoints.
 KUBERNETES_OBJECTS = CONFIGMAPS, ENDPOINTS, LEASE = 'ConfigMaps', 'Endpoints', 'Lease'
+# The seconds that PostgreSQL needs to start or promote a small database, and to connect a synchronous standby.
+PROMOTION_TIME = 10
 
 
 @dataclass(frozen=True)
 class MemberSetup:
+    """`apply_delay` is recovery_min_apply_delay in seconds. A spare node becomes a member only through `add-member`."""
+
     name: str
     program: str = TESTED
     site: str = ''
     tags: dict[str, object] = field(default_factory=dict)
+    apply_delay: int = 0
+    is_spare: bool = False
 
 
 @dataclass(frozen=True)
 class Setup:
-    """`settings` is the dynamic configuration without its `postgresql` section."""
+    """`settings` is the dynamic configuration without its `postgresql` section.
+
+    `removes_data_directory` turns on both `remove_data_directory_*` settings. `has_disk_limits` adds the WAL reserve and the
+    limit for slots, as `patroni init` does.
+    """
 
     members: tuple[MemberSetup, ...]
     settings: dict[str, Any]
@@ -38,6 +48,29 @@ class Setup:
     has_backups: bool = False
     standby_delay: str = '30s'
     kubernetes_objects: str = CONFIGMAPS
+    removes_data_directory: bool = True
+    has_disk_limits: bool = False
+    has_standby_cluster: bool = False
+    uses_newest_pgbackrest: bool = False
+
+    @property
+    def standby_members(self) -> tuple[MemberSetup, ...]:
+        return (MemberSetup('dr1'), MemberSetup('dr2')) if self.has_standby_cluster else ()
+
+    @property
+    def all_members(self) -> tuple[MemberSetup, ...]:
+        return self.members + self.standby_members
+
+    @property
+    def removable_members(self) -> set[str]:
+        """The members without which every leader can still commit. One member must always remain."""
+        is_pair = len(self.members) == 2 and not self.is_strict and not self.has_standby_cluster
+        return {member.name for member in self.members[0 if is_pair else 2 :]}
+
+    @property
+    def failover_timeout(self) -> int:
+        """The seconds for the expiry of the leader lock, one HA cycle, one DCS request, and a promotion."""
+        return self.ttl + int(self.settings.get('loop_wait', 10)) + int(self.settings.get('retry_timeout', 10)) + PROMOTION_TIME
 
     @property
     def ttl(self) -> int:
@@ -57,8 +90,9 @@ class Setup:
 
     @property
     def is_upgradable(self) -> bool:
-        """Debian 12's pgBackRest does not support the newest PostgreSQL, and logical slots do not survive an upgrade from 15."""
-        return not (self.uses_newest_postgres or self.is_mixed or self.has_backups or self.has_consumer)
+        """Debian 12's pgBackRest does not support the newest PostgreSQL, and a standby cluster does not follow an upgrade."""
+        lacks_backup_tool = self.has_backups and not self.uses_newest_pgbackrest
+        return not (self.uses_newest_postgres or self.is_mixed or self.has_standby_cluster or lacks_backup_tool)
 
     def with_programs(self, available: set[str]) -> Setup:
         """Return the setup in which the build under test replaces every program that is not available."""
@@ -71,8 +105,11 @@ class Setup:
         """Return the setup without the features that Patroni 4.1 lacks."""
         settings = {name: value for name, value in self.settings.items() if name != 'synchronous_cross_site'}
         members = tuple(
-            MemberSetup(
-                member.name.replace('ü', 'g'),
+            replace(
+                member,
+                name=member.name.replace('ü', 'g'),
+                program=TESTED,
+                site='',
                 tags={name: value.replace('ü', 'g') if isinstance(value, str) else value for name, value in member.tags.items()},
             )
             for member in self.members
@@ -102,6 +139,8 @@ class Setup:
                 for word in (
                     *([member.program] if member.program != TESTED else []),
                     *([f'site={member.site}'] if member.site else []),
+                    *([f'delay={member.apply_delay}s'] if member.apply_delay else []),
+                    *(['spare'] if member.is_spare else []),
                     *(f'{name}={value}' for name, value in member.tags.items()),
                 )
             )
@@ -115,6 +154,9 @@ class Setup:
             'tablespace': self.has_tablespace,
             'linked pg_wal': self.has_linked_wal,
             'backups': self.has_backups,
+            'remove_data_directory': self.removes_data_directory,
+            'disk limits': self.has_disk_limits,
+            'standby cluster': self.has_standby_cluster,
             f'{self.etcd_members} etcd members': self.etcd_members > 1,
         }
         return '; '.join(
@@ -165,16 +207,37 @@ def draw_setup(seed: int) -> Setup:
                 tags['replicatefrom'] = generator.choice([other for other in names[1:] if other != name])
         members.append(MemberSetup(name, programs[index], ['north', 'south', 'west'][index % 3] if has_sites else '', tags))
     uses_newest_postgres, uses_slots = chance(0.35), chance(0.85)
-    return Setup(
+    setup = Setup(
         tuple(members),
         settings,
         etcd_members=3 if chance(0.25) else 1,
         uses_newest_postgres=uses_newest_postgres,
         uses_slots=uses_slots,
-        has_consumer=uses_slots and chance(0.35),
-        has_tablespace=chance(0.25),
-        has_linked_wal=chance(0.25),
-        # Debian 12's pgBackRest does not support the newest PostgreSQL.
-        has_backups=not uses_newest_postgres and not is_mixed and chance(0.45),
+        has_consumer=uses_slots and chance(0.45),
+        has_tablespace=chance(0.3),
+        has_linked_wal=chance(0.4),
+        has_backups=not is_mixed and chance(0.45),
         standby_delay=generator.choice(['5s', '30s', '-1']),
+        removes_data_directory=chance(0.4),
+        has_disk_limits=chance(0.6),
+        uses_newest_pgbackrest=uses_newest_postgres or chance(0.7),
     )
+    if mode and chance(0.4):
+        settings['primary_stop_timeout'] = 15
+    return setup if is_mixed or has_sites else _vary_topology(setup, generator)
+
+
+def _vary_topology(setup: Setup, generator: random.Random) -> Setup:
+    """Possibly add a standby cluster, or make the last member a spare node or a delayed replica."""
+    *others, last = setup.members
+    variant = generator.choices(['standby cluster', 'spare', 'delayed', 'unchanged'], [3, 3, 2, 2])[0]
+    if variant == 'standby cluster':
+        # A restore of the primary cluster would require a new standby cluster.
+        return replace(
+            setup, members=setup.members[:2], has_standby_cluster=True, uses_slots=True, has_backups=False, etcd_members=1
+        )
+    if variant == 'spare' and last.name in setup.removable_members:
+        last = replace(last, is_spare=True)
+    if variant == 'delayed' and len(others) > 1:
+        last = replace(last, apply_delay=4, tags=dict.fromkeys(('nofailover', 'nosync', 'noloadbalance'), True))
+    return replace(setup, members=(*others, last))

@@ -3,43 +3,52 @@
 from pathlib import Path
 from typing import Any
 
-from .cluster_setup import Setup
+from .cluster_setup import MemberSetup, Setup
 from .sql import PORT
 
 REST_PORT = 8008
 INITIAL_PARAMETERS = {'work_mem': 4096, 'max_connections': 60}
+# The slot through which a standby cluster replicates.
+SITE_SLOT = 'other_site'
 
 
 def dynamic_configuration(setup: Setup) -> dict[str, Any]:
-    """With the two `remove_data_directory` settings, every member must rejoin without an operator."""
     parameters = {
         **INITIAL_PARAMETERS,
-        'wal_keep_size': '16MB',
+        'max_prepared_transactions': 5,
+        # The smaller value lets a bulk write remove WAL that a replica needs. The larger one is the default.
+        'wal_keep_size': '16MB' if setup.removes_data_directory and not setup.has_standby_cluster else '128MB',
         'max_wal_size': '32MB',
         'min_wal_size': '4MB',
         'max_standby_streaming_delay': setup.standby_delay,
     }
     if setup.has_backups:
         parameters['archive_mode'] = 'on'
+    if setup.has_disk_limits:
+        parameters['max_slot_wal_keep_size'] = '256MB'
+    slots = {}
     if setup.has_consumer:
         parameters['wal_level'] = 'logical'
-    slots = {'slots': {'consumer': {'type': 'logical', 'database': 'postgres', 'plugin': 'test_decoding'}}}
+        slots['consumer'] = {'type': 'logical', 'database': 'postgres', 'plugin': 'test_decoding'}
+    if setup.has_standby_cluster:
+        slots[SITE_SLOT] = {'type': 'physical', 'cluster_type': 'primary'}
     return {
         **setup.settings,
-        **(slots if setup.has_consumer else {}),
+        **({'slots': slots} if slots else {}),
         'postgresql': {
             'use_pg_rewind': True,
             'use_slots': setup.uses_slots,
-            'remove_data_directory_on_rewind_failure': True,
-            'remove_data_directory_on_diverged_timelines': True,
+            'remove_data_directory_on_rewind_failure': setup.removes_data_directory,
+            'remove_data_directory_on_diverged_timelines': setup.removes_data_directory,
+            **({'wal_reserve_size': '16MB'} if setup.has_disk_limits else {}),
             'parameters': parameters,
         },
     }
 
 
-def local_configuration(setup: Setup, index: int, address: str, directory: Path) -> dict[str, Any]:
+def local_configuration(setup: Setup, member: MemberSetup, address: str, directory: Path) -> dict[str, Any]:
     """Return a member's configuration without `scope` and the DCS section."""
-    member, credentials = setup.members[index], {'password': 'secret'}
+    credentials = {'password': 'secret'}
     wal = [{'waldir': f'{directory}/disk/wal'}] if setup.has_linked_wal else []
     return {
         'name': member.name,
@@ -58,6 +67,7 @@ def local_configuration(setup: Setup, index: int, address: str, directory: Path)
             'bin_dir': f'{directory}/bin',
             'pgpass': f'{directory}/pgpass',
             'basebackup': [{'checkpoint': 'fast'}, *wal],
+            **({'recovery_conf': {'recovery_min_apply_delay': f'{member.apply_delay}s'}} if member.apply_delay else {}),
             'callbacks': {'on_reload': f'{directory}/bin/on-reload'},
             'pg_hba': [
                 'local all all trust',

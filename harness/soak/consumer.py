@@ -21,7 +21,7 @@ class Consumer(threading.Thread):
 
     def __init__(self, cluster: Cluster, history: History) -> None:
         super().__init__(daemon=True)
-        self._cluster, self._history, self._stopping = cluster, history, threading.Event()
+        self.cluster, self._history, self._stopping = cluster, history, threading.Event()
         self.received: set[int] = set()
         # The time at which the last successful read began.
         self.read_at: float | None = None
@@ -38,7 +38,7 @@ class Consumer(threading.Thread):
 
     def run(self) -> None:
         while not self._stopping.wait(2):
-            if node := self._cluster.primary:
+            if node := self.cluster.primary:
                 try:
                     self._read(node)
                 except OSError as error:
@@ -66,8 +66,8 @@ class Consumer(threading.Thread):
 
         if not poll(lambda: (self.read_at or 0) > start, 120, 0.5):
             return False
-        target = lsn(self._cluster.primary)
-        replicas = [node for node in self._cluster.replicas if 'nofailover' not in node.tags]
+        target = lsn(self.cluster.primary)
+        replicas = [node for node in self.cluster.replicas if 'nofailover' not in node.tags]
         return bool(poll(lambda: all(lsn(node) >= target for node in replicas), 180, 1))
 
     def stop(self) -> None:

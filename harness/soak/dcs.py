@@ -48,9 +48,10 @@ class EtcdHost(Host):
 class EtcdCluster:
     """One etcd member per host. The harness reads keys directly, without the product."""
 
-    def __init__(self, addresses: Sequence[str], sandbox: Sandbox, network: VirtualNetwork) -> None:
-        self.hosts = [EtcdHost(f'etcd{number}', address, sandbox, network) for number, address in enumerate(addresses, 1)]
-        self._sandbox, self._backup, self._restores, self._lock = sandbox, sandbox.dir / 'volatile/etcd.db', 0, threading.Lock()
+    def __init__(self, addresses: Sequence[str], sandbox: Sandbox, network: VirtualNetwork, name: str = 'etcd') -> None:
+        self.hosts = [EtcdHost(f'{name}{number}', address, sandbox, network) for number, address in enumerate(addresses, 1)]
+        self._sandbox, self._restores, self._lock = sandbox, 0, threading.Lock()
+        self._backup = sandbox.dir / f'volatile/{name}.db'
         self._baseline: Path | None = None
         for host in self.hosts:
             host.server.initial_cluster = ','.join(f'{other.name}={other.server.peer_url}' for other in self.hosts)

@@ -11,6 +11,9 @@ from typing import NamedTuple
 ROWS, LOCAL_ROWS = 'rows', 'local_rows'
 # A shorter interval between two commits is not counted as write downtime.
 MINIMUM_GAP = 1.0
+# The events and messages that checkers evaluate.
+PROMOTION, BASE_BACKUP, DELTA_RESTORE, REWIND = 'promotion request', 'base backup', 'delta restore', 'rewind'
+MISSING_WAL, EARLY_REPLAY = 'missing WAL', 'early replay'
 
 
 class Term(NamedTuple):
@@ -45,7 +48,8 @@ class Span:
     """One execution of an action.
 
     `is_disruptive` marks a failure that is allowed to cause a failover. `has_run` is false if the action was skipped.
-    `discards_until` is the time up to which a restore is allowed to discard commits.
+    `discards_until` is the time up to which a restore is allowed to discard commits. `peers` are the hosts on the other side
+    of a partition.
     """
 
     action: str
@@ -58,6 +62,10 @@ class Span:
     is_disruptive: bool = False
     has_run: bool = True
     discards_until: float = 0
+    peers: list[str] = field(default_factory=list)
+
+    def affects(self, host: str) -> bool:
+        return host in self.target.split(', ') or host in self.peers
 
     def overlaps(self, start: float, end: float) -> bool:
         return self.start < end and start < self.end
@@ -85,12 +93,13 @@ class Finding:
 
 @dataclass
 class History:
-    """Threads only append to the lists."""
+    """Threads only append to the lists. `messages` are log lines that can repeat, and so do not trigger steps."""
 
     writes: list[Write] = field(default_factory=list)
     events: list[Event] = field(default_factory=list)
     spans: list[Span] = field(default_factory=list)
     findings: list[Finding] = field(default_factory=list)
+    messages: list[Event] = field(default_factory=list)
     origin: float = field(default_factory=time.monotonic)
 
     @property
@@ -106,14 +115,14 @@ class History:
     def writes_between(self, start: float, end: float, table: str | None = None) -> list[Write]:
         return [write for write in self.writes if start <= write.acknowledged <= end and table in (None, write.table)]
 
-    def writers_between(self, start: float, end: float) -> set[str]:
-        """Return the members that have acknowledged a commit in an interval."""
-        return {write.term.member for write in self.writes_between(start, end)}
+    def events_between(self, start: float, end: float, *names: str) -> list[Event]:
+        """Return the events and messages with one of the names, in order."""
+        return sorted(event for event in self.events + self.messages if event.name in names and start <= event.time <= end)
 
-    def leaders(self, since: float) -> set[str]:
-        """Return the members that have accepted writes since a time, and the last one before it."""
-        earlier = [write for write in self.writes if write.acknowledged < since]
-        return {write.term.member for write in earlier[-1:]} | self.writers_between(since, self.now)
+    def leader_at(self, moment: float) -> str:
+        """Return the member that most recently accepted a write or began a promotion."""
+        latest = max((write for write in self.writes if write.acknowledged <= moment), key=lambda write: write.sent)
+        return ([latest.term.member] + [event.member for event in self.events_between(latest.sent, moment, PROMOTION)])[-1]
 
     def has_committed_since(self, moment: float) -> bool:
         return any(write.table == ROWS and write.sent > moment for write in self.writes[-200:])

@@ -79,10 +79,16 @@ class Host:
         raise NotImplementedError
 
     def spawn(
-        self, log: Path, command: Sequence[object], environment: Mapping[str, str], binds: Sequence[tuple[Path, Path]] = ()
+        self,
+        log: Path,
+        command: Sequence[object],
+        environment: Mapping[str, str],
+        binds: Sequence[tuple[Path, Path]] = (),
+        unmounts: Sequence[Path] = (),
     ) -> Process:
-        """Start a process on the host as the unprivileged user. `binds` are mounts that only this process tree has."""
-        script = ''.join(f'{shlex.join(["mount", "--bind", str(source), str(target)])} && ' for source, target in binds)
+        """Start a process on the host as the unprivileged user. `binds` and `unmounts` apply only to this process tree."""
+        script = f'{shlex.join(["umount", "--quiet", "--lazy", *map(str, unmounts)])}; ' if unmounts else ''
+        script += ''.join(f'{shlex.join(["mount", "--bind", str(source), str(target)])} && ' for source, target in binds)
         mount = ['unshare', '--mount', 'sh', '-c', script + 'exec "$@"', 'sh'] if binds else []
         with self.network.inside(self.address):
             return self.sandbox.spawn(

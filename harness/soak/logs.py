@@ -7,8 +7,9 @@ from collections.abc import Sequence
 
 from lab.monitor import SUSPICIOUS
 
-from .history import Finding, History
+from .history import BASE_BACKUP, DELTA_RESTORE, MISSING_WAL, PROMOTION, REWIND, Event, Finding, History
 from .node import Node
+from .safeguards import SAFEGUARDS
 
 # PostgreSQL or a wrapper script writes these lines, so they are evidence that does not depend on the agent.
 EVENTS = {
@@ -18,14 +19,21 @@ EVENTS = {
         'shutdown checkpoint': r'LOG:  shutting down',
         'server start': r'LOG:  starting PostgreSQL',
         'checkpoint': r'LOG:  checkpoint starting: .*force',
-        'promotion request': r'LOG:  received promote request',
+        PROMOTION: r'LOG:  received promote request',
         'new timeline': r'LOG:  selected new timeline ID',
         'reload': r'LOG:  received SIGHUP',
         'streaming': r'LOG:  started streaming WAL',
         'on_reload': r'soak: on_reload',
         'postmaster launch': r'soak: starting postgres',
-        'copy': r'soak: starting pg(_basebackup|_rewind|backrest)',
+        BASE_BACKUP: r'soak: starting pg_basebackup',
+        REWIND: r'soak: starting pg_rewind',
+        DELTA_RESTORE: r'soak: starting pgbackrest(?=.* restore\b).* --delta',
+        'pgbackrest': r'soak: starting pgbackrest',
     }.items()
+}
+MESSAGES = {
+    MISSING_WAL: re.compile(r'has already been removed|could not find previous WAL record'),
+    **{name: re.compile(safeguard.pattern) for name, safeguard in SAFEGUARDS.items()},
 }
 
 
@@ -49,9 +57,13 @@ class LogFollower(threading.Thread):
                         self._examine(node, line.decode(errors='replace'))
 
     def _examine(self, node: Node, line: str) -> None:
-        for name, pattern in EVENTS.items():
-            if pattern.search(line):
-                self._history.record_event(node.name, name)
+        # The servers of a drill do not lead the cluster under test.
+        name = next((name for name, pattern in EVENTS.items() if pattern.search(line)), None)
+        if name and (node.has_clients or name != PROMOTION):
+            self._history.record_event(node.name, name)
+        self._history.messages.extend(
+            [Event(self._history.now, node.name, name) for name, pattern in MESSAGES.items() if pattern.search(line)]
+        )
         if node.is_tested and SUSPICIOUS.search(line):
             self._history.findings.append(Finding('internal-error', self._history.now, f'{node.name} logged: {line[:200]}'))
 

@@ -7,6 +7,7 @@ import json
 import shutil
 import signal
 import threading
+import uuid
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -16,7 +17,7 @@ from lab.processes import Process, send_signal, stat_fields
 from lab.rest import http
 from lab.sandbox import Sandbox
 
-from .cluster_setup import TESTED, Setup
+from .cluster_setup import TESTED, MemberSetup, Setup
 from .configuration import REST_PORT, local_configuration
 from .disk import Disk
 from .host import Host, SharedCondition
@@ -34,27 +35,34 @@ HOLDABLE = {
 
 
 class Node(Host):
-    """`is_primary` and `is_streaming` are the latest observations of the workload's probe."""
+    """`is_primary` and `is_streaming` are the latest observations of the workload's probe.
 
-    def __init__(self, setup: Setup, index: int, sandbox: Sandbox, network: VirtualNetwork) -> None:
-        member = setup.members[index]
+    `has_clients` is false during a drill of the node's standby cluster, whose writes are discarded.
+    """
+
+    def __init__(self, setup: Setup, member: MemberSetup, address: str, sandbox: Sandbox, network: VirtualNetwork) -> None:
+        self.apply_delay, self.is_member, self.has_clients = member.apply_delay, not member.is_spare, True
         self.dir, self.program, self.tags = sandbox.dir / member.name, member.program, member.tags
         self.dir.mkdir()
         # An upgrade requires 1 GB of free space.
-        self.disk = Disk(self.dir / 'disk', sandbox.dir / f'volatile/disk{index}', 1536 if setup.is_upgradable else 1024)
-        self.log_disk = Disk(self.dir / 'log', sandbox.dir / f'volatile/log{index}', 256)
-        super().__init__(member.name, network.address(index + 1), sandbox, network)
+        self.disk = Disk(self.dir / 'disk', sandbox.dir / f'volatile/disk-{address}', 1536 if setup.is_upgradable else 1024)
+        self.log_disk = Disk(self.dir / 'log', sandbox.dir / f'volatile/log-{address}', 256)
+        super().__init__(member.name, address, sandbox, network)
         self.data, self.log = self.dir / 'disk/data', self.dir / 'log/agent.log'
-        self.configuration: dict[str, Any] = local_configuration(setup, index, self.address, self.dir)
+        self.configuration: dict[str, Any] = local_configuration(setup, member, self.address, self.dir)
         self.environment = sandbox.minimal_environment | {'PATH': f'{self.dir}/bin:{sandbox.minimal_environment["PATH"]}'}
         self.is_primary = self.is_streaming = self.is_exit_expected = False
         self.agent: Process | None = None
         self.crashes: list[int] = []
         self._starting = threading.Lock()
+        others = [sandbox.dir / other.name for other in setup.all_members if other != member]
+        # A mount in this node's namespace would keep another node's disk in use after a power loss.
+        self._unmounts = [other / 'disk' for other in others]
         # A tablespace has the same path on every node, and the other nodes' disks are hidden.
         self._binds = [
             (self.disk.path / 'mnt', sandbox.dir / 'mnt'),
-            *((sandbox.dir / 'empty', sandbox.dir / other.name) for other in setup.members if other is not member),
+            (self.dir / 'boot_id', Path('/proc/sys/kernel/random/boot_id')),
+            *((sandbox.dir / 'empty', other) for other in others),
         ]
         self.held = {name: SharedCondition(flag.touch, flag.unlink) for name in HOLDABLE for flag in [self.dir / f'hold-{name}']}
 
@@ -66,20 +74,15 @@ class Node(Host):
     def is_agent_running(self) -> bool:
         return self.agent is not None and self.agent.poll() is None
 
-    def install(self, postgres: Path, shared_settings: dict[str, Any]) -> None:
+    @property
+    def bin_dir(self) -> Path:
+        return Path(self.configuration['postgresql']['bin_dir'])
+
+    def install(self, postgres: Path, pgbackrest: Path, shared_settings: dict[str, Any]) -> None:
         """Create the node's files. `postgres` is the directory of PostgreSQL's programs."""
-        (self.dir / 'bin').mkdir()
-        programs = {path.name: path for path in postgres.iterdir()} | {'pgbackrest': Path(shutil.which('pgbackrest') or '')}
-        for name, path in programs.items():
-            if name in HOLDABLE:
-                self._write_script(
-                    name,
-                    f'case "$*" in {HOLDABLE[name]})\n    echo "soak: starting {name}" >> "{self.log}"\n'
-                    f'    while [ -e "{self.dir}/hold-{name}" ]; do sleep 0.2; done\nesac\nexec "{path}" "$@"',
-                )
-            else:
-                (self.dir / 'bin' / name).symlink_to(path)
+        self._link_programs([*postgres.iterdir(), pgbackrest])
         self._write_script('on-reload', f'echo "soak: on_reload" >> "{self.log}"')
+        self._renew_boot_id()
         self.log.touch()
         self.erase_disk()
         for path in (self.dir, self.log):
@@ -87,31 +90,53 @@ class Node(Host):
         self.configuration |= shared_settings
         self.write_configuration()
 
+    def use_postgres(self, postgres: Path) -> None:
+        """Point `bin_dir` to another version. The change takes effect at the next reload."""
+        self.configuration['postgresql']['bin_dir'] = f'{self.dir}/bin-{postgres.parent.name}'
+        self._link_programs(list(postgres.iterdir()))
+        self.write_configuration()
+
+    def _link_programs(self, programs: list[Path]) -> None:
+        self.bin_dir.mkdir()
+        for path in programs:
+            if (name := path.name) in HOLDABLE:
+                self._write_script(
+                    name,
+                    f'case "$*" in {HOLDABLE[name]})\n    echo "soak: starting {name} $*" >> "{self.log}"\n'
+                    f'    while [ -e "{self.dir}/hold-{name}" ]; do sleep 0.2; done\nesac\nexec "{path}" "$@"',
+                )
+            elif name:
+                (self.bin_dir / name).symlink_to(path)
+
     def _write_script(self, name: str, body: str) -> None:
-        (self.dir / 'bin' / name).write_text(f'#!/bin/sh\n{body}\n')
-        (self.dir / 'bin' / name).chmod(0o755)
+        (self.bin_dir / name).write_text(f'#!/bin/sh\n{body}\n')
+        (self.bin_dir / name).chmod(0o755)
+
+    def _renew_boot_id(self) -> None:
+        (self.dir / 'boot_id').write_text(f'{uuid.uuid4()}\n')
 
     def write_configuration(self) -> None:
         (self.dir / 'patroni.new').write_text(json.dumps(self.configuration, indent=2, ensure_ascii=False))
         (self.dir / 'patroni.new').replace(self.dir / 'patroni.yml')
 
     def erase_disk(self) -> None:
-        for path in self.disk.path.iterdir():
-            if path.is_dir():
-                shutil.rmtree(path)
-        for path in (self.disk.path / 'mnt', self.disk.path / 'mnt/tablespace'):
-            path.mkdir(0o700)
-            shutil.chown(path, 'postgres')
+        self.disk.erase(('mnt', 'mnt/tablespace'))
+
+    def lose_power(self, commits_journal: bool) -> None:
+        """Kill all processes, discard the unsynced writes and change the boot ID. The caller must keep the node down."""
+        self.kill()
+        self.disk.cycle_power(commits_journal)
+        self._renew_boot_id()
 
     def start(self) -> None:
         with self._starting:
-            if self.kept_down.is_active or self.is_agent_running:
+            if self.kept_down.is_active or self.is_agent_running or not self.is_member:
                 return
             if self.agent and not self.is_exit_expected:
                 self.crashes.append(self.agent.returncode)
             self.is_exit_expected = False
             command = [self.sandbox.dir / 'programs' / self.program / 'patroni', self.dir / 'patroni.yml']
-            self.agent = self.spawn(self.log, command, self.environment, self._binds)
+            self.agent = self.spawn(self.log, command, self.environment, self._binds, self._unmounts)
 
     def signal_agent(self, number: int) -> Process:
         """Send a signal that ends the agent, and return the agent's process."""

@@ -17,9 +17,12 @@ PASSED, INCOMPLETE, FAILED, HARNESS_ERROR = 'passed', 'incomplete', 'FAILED', 'H
 
 @dataclass
 class EpisodeFigures:
+    """`safeguards` has the seconds of `downtime` that each safeguard accounts for."""
+
     seconds: float
     downtime: float
     commits: int
+    safeguards: dict[str, float] = field(default_factory=dict)
 
 
 @dataclass

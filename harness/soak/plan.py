@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
 from lab import Failed
@@ -20,9 +20,12 @@ DCS_TYPES = ('etcd3', 'kubernetes')
 
 @dataclass(frozen=True)
 class Plan:
+    """With `has_fixed_roles`, a step's target is the member that had the role when the episode began."""
+
     seed: int
     setup: Setup
     episodes: list[Episode]
+    has_fixed_roles: bool = False
 
     @staticmethod
     def draw(seed: int, episodes: int, only: Collection[str] = (), dcs: str = 'etcd3') -> Plan:
@@ -31,6 +34,13 @@ class Plan:
         if dcs == 'kubernetes':
             setup = setup.on_kubernetes(KUBERNETES_OBJECTS[seed % len(KUBERNETES_OBJECTS)])
         return Plan(seed, setup, draw_schedule(seed, setup, episodes, only))
+
+    @staticmethod
+    def draw_portable(seed: int, episodes: int, only: Collection[str] = (), dcs: str = 'etcd3') -> Plan:
+        """Return a plan that Patroni can run unchanged, and whose times and targets do not depend on the product's speed."""
+        setup = Plan.draw(seed, 0, dcs=dcs).setup.for_patroni()
+        schedule = draw_schedule(seed, setup, episodes, only, is_portable=True)
+        return Plan(seed, setup, [[replace(step, events=0) for step in steps] for steps in schedule], has_fixed_roles=True)
 
     @staticmethod
     def load(path: Path) -> Plan:
@@ -45,8 +55,10 @@ class Plan:
 
     def _validate(self) -> None:
         setup = self.setup
-        if not 2 <= len({member.name for member in setup.members}) == len(setup.members) <= 5:
-            raise ValueError('the setup requires 2 to 5 members with different names')
+        if not 1 <= len(setup.members) <= 5 or len({member.name for member in setup.all_members}) < len(setup.all_members):
+            raise ValueError('the setup requires 1 to 5 members with different names')
+        if setup.members[0].is_spare:
+            raise ValueError('the first member cannot be a spare node')
         if any(member.program not in (TESTED, PREVIOUS, PATRONI) for member in setup.members):
             raise ValueError(f"a member's program must be {TESTED}, {PREVIOUS} or {PATRONI}")
         if setup.dcs not in DCS_TYPES or not setup.etcd_members:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import os
+import shutil
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -54,6 +55,12 @@ class Programs:
     def is_python(self, program: str = TESTED) -> bool:
         with (self.directories[program] / 'patroni').open('rb') as file:
             return b'python' in file.readline(200)
+
+    def pgbackrest(self, setup: Setup) -> Path:
+        """scripts/install-postgres puts a pgBackRest that supports the newest PostgreSQL into the same tree."""
+        trees = self.newest_postgres.parents if self.newest_postgres and setup.uses_newest_pgbackrest else []
+        path = os.pathsep.join([*(str(tree / 'pgbackrest') for tree in trees), os.environ['PATH']])
+        return Path(shutil.which('pgbackrest', path=path) or '')
 
     def adapt(self, setup: Setup) -> Setup:
         """Return the setup that these programs can run."""

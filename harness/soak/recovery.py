@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+import math
 import re
 import time
 from typing import NamedTuple
 
-from .cluster import SCOPE
+from .cluster import SCOPE, Cluster
 from .history import LOCAL_ROWS, ROWS, Span
 from .node import Node
+from .rebuild_causes import excuse_for_rebuild
 from .system import System
+from .tolerance import is_harmless
 
-# The bound for a recovery. It includes the expiry of the leader lock, an election, and a rewind or a base backup.
-RECOVERY_TIMEOUT = 150
+# The seconds for a rewind or a base backup of a small database.
+REBUILD_TIME = 20
 
 
 class Problem(NamedTuple):
@@ -30,13 +33,20 @@ def _last_error(node: Node | None) -> str:
 
 class Recovery:
     def __init__(self, system: System) -> None:
-        self._system, self._cluster, self._history = system, system.cluster, system.history
+        self._system, self._history = system, system.history
+        # The first new leader can be a member that has to step down again.
+        self._timeout = 2 * system.cluster.setup.failover_timeout + REBUILD_TIME
+        self._resumed_at = 0.0
 
-    def wait(self, timeout: float = RECOVERY_TIMEOUT) -> Problem | None:
+    @property
+    def _cluster(self) -> Cluster:
+        return self._system.cluster
+
+    def wait(self, timeout: float = 0) -> Problem | None:
         """Return None as soon as the cluster is healthy twice in a row, or the last problem after the timeout."""
-        start, successes = self._history.now, 0
+        start, successes, timeout = self._history.now, 0, timeout or self._timeout
         while True:
-            for node in self._cluster.nodes:
+            for node in self._system.nodes:
                 node.start()
             problem = self._problem(start)
             successes = 0 if problem else successes + 1
@@ -46,15 +56,36 @@ class Recovery:
 
     def recover(self, episode: int, spans: list[Span]) -> bool:
         """Return whether the run can continue."""
-        if not (problem := self.wait()):
-            return True
-        has_lost_data = any(span.action == 'lose-disk' for span in spans)
-        self._system.report(
-            'no-recovery',
-            f'{RECOVERY_TIMEOUT} s after the last step, {problem.text}{_last_error(problem.node)}',
-            *([problem.node] if problem.node else self._system.leaders(min((span.start for span in spans), default=0))),
-            excuse='no remaining member is known to have all commits' if problem.needs_leader and has_lost_data else '',
-        )
+        start, problem = self._history.now, self.wait()
+        # A failed `resume` or a restore of the DCS has left the cluster in maintenance mode until the recovery.
+        if self._resumed_at > start and (causes := [span.start for span in spans if span.action in ('pause', 'restore-dcs')]):
+            self._history.spans.append(Span('pause', 'repair', episode, min(causes), self._resumed_at))
+        repaired: list[Node | None] = []
+        while problem and problem.node not in repaired:
+            self._system.report(
+                'no-recovery',
+                f'{self._history.now - start:.0f} s after the last step, {problem.text}{_last_error(problem.node)}',
+                problem.node or self._system.leader_at(math.inf),
+                excuse=self._excuse(problem, spans),
+            )
+            if not self._repair(problem, episode):
+                return False
+            repaired.append(problem.node)
+            problem = self.wait(self._timeout / 2)
+        return not problem
+
+    def _excuse(self, problem: Problem, spans: list[Span]) -> str:
+        if problem.node and not self._cluster.setup.removes_data_directory:
+            return excuse_for_rebuild(problem.node.name, self._history.now, self._history, spans)
+        leader = self._history.leader_at(math.inf)
+        for loss in [span for span in spans if problem.needs_leader and span.action == 'lose-disk' and span.target == leader]:
+            earlier = [span for span in spans if span.start < loss.start]
+            if any(not is_harmless(span) or span.action == 'bulk-write' for span in earlier):
+                return 'the primary lost its disk when no other member was known to have its commits'
+        return ''
+
+    def _repair(self, problem: Problem, episode: int) -> bool:
+        """Force a failover or rebuild a replica. Return whether either applies."""
         if problem.needs_leader:
             candidates = [node for node in self._cluster.nodes if 'nofailover' not in node.tags and node.query('SELECT 1')]
             if not candidates:
@@ -65,14 +96,16 @@ class Recovery:
         else:
             return False
         span = Span(command[0], 'repair', episode, self._history.now, target=target.name, is_disruptive=problem.needs_leader)
-        self._cluster.control([*command, target.name, '--force'])
+        standby = self._system.standby
+        (standby if standby and target in standby.nodes else self._cluster).control([*command, target.name, '--force'])
         span.end = self._history.now
         self._history.spans.append(span)
-        return not self.wait(RECOVERY_TIMEOUT / 2)
+        return True
 
     def _problem(self, since: float) -> Problem | None:
         if (self._cluster.read_key('config') or {}).get('pause'):
             self._cluster.control(['resume', SCOPE])
+            self._resumed_at = self._history.now
             return Problem('the cluster is in maintenance mode')
         for kind in ('restore', 'upgrade'):
             if (self._cluster.read_key(kind) or {}).get('step', 'done') not in ('done', 'failed', 'cancelled'):
@@ -83,7 +116,10 @@ class Recovery:
         if len(primaries) != 1:
             return Problem(f'{len(primaries)} servers are primaries', needs_leader=not primaries)
         (primary,) = primaries
-        if stopped := [node for node in self._cluster.replicas if not node.is_streaming]:
+        for (name,) in primary.query('SELECT gid FROM pg_prepared_xacts') or []:
+            primary.query(f"COMMIT PREPARED '{name}'", 3)
+            return Problem(f'{primary.name} does not commit a prepared transaction')
+        if stopped := [node for node in self._system.nodes if node is not primary and not node.is_streaming]:
             return Problem(f'{stopped[0].name} is not streaming', stopped[0])
         if not self._history.has_committed_since(max(since, self._history.now - 5)):
             return Problem(f'{primary.name} acknowledges no commits')
@@ -94,16 +130,18 @@ class Recovery:
             return Problem(f'the health check does not report {primary.name} as the primary', primary)
         if (primary.data / 'standby.signal').exists():
             return Problem(f'the primary {primary.name} has standby.signal', primary)
-        if self._cluster.setup.is_synchronous:
+        if (standby := self._system.standby) and not any(node.request('standby-leader')[0] == 200 for node in standby.nodes):
+            return Problem('the standby cluster has no leader')
+        if self._cluster.setup.is_synchronous and self._cluster.replicas:
             if not primary.query("SELECT FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum')"):
                 return Problem(f'{primary.name} has no synchronous standby')
-            if self._cluster.etcd.hosts and not (self._cluster.read_key('sync') or {}).get('sync_standby'):
+            if self._cluster.etcd.hosts and not self._cluster.synchronous_standbys():
                 return Problem('/sync lists no standby')
         # Rows with higher IDs might still be in transit.
         fence = min((write.id for write in self._history.writes[-1:]), default=0)
         checksum = f'SELECT count(*), sum(hashint8(id)) FROM (TABLE {ROWS} UNION ALL TABLE {LOCAL_ROWS}) ids WHERE id <= {fence}'
-        for node in self._cluster.replicas:
-            for _ in range(4):
+        for node in [node for node in self._system.nodes if node is not primary]:
+            for _ in range(4 + 4 * node.apply_delay):
                 if (expected := primary.query(checksum)) and node.query(checksum) == expected:
                     break
                 time.sleep(0.3)

@@ -6,18 +6,20 @@ import contextlib
 import threading
 import time
 import traceback
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from pathlib import Path
 
 from lab import Failed
 from lab.wait import poll, wait_until
 
-from .actions import ACTIONS, FAULT, Context, Skipped
+from .actions import ACTIONS, FAULT, Context, Skipped, Targets
 from .checkers import CHECKERS, Checker, Period
 from .cluster import SCOPE, Cluster
 from .cluster_setup import Setup
 from .consumer import Consumer
-from .history import Event, History, Span
+from .deployment import Deployment
+from .history import PROMOTION, Event, History, Span
+from .housekeeping import clean_up
 from .logs import LogFollower
 from .node import Node
 from .programs import Programs
@@ -33,14 +35,19 @@ EPISODE_TIMEOUT = 900
 class Run:
     """Findings are bugs in the product. Exceptions and the entries of `errors` are caused by the harness or the host."""
 
-    def __init__(self, cluster: Cluster, history: History, interval: float, writers: int) -> None:
-        self.cluster, self.history = cluster, history
-        self.system = System(cluster, history, Workload(cluster, history, interval, writers))
-        self.logs, self.recovery = LogFollower(cluster.nodes, history), Recovery(self.system)
+    def __init__(self, deployment: Deployment, history: History, interval: float, writers: int) -> None:
+        self.nodes, self.history, self._clusters = deployment.nodes, history, deployment.clusters
+        cluster = deployment.clusters[0]
+        self.system = System(cluster, history, Workload(cluster.setup, self.nodes, history, interval, writers))
+        self.logs, self.recovery = LogFollower(self.nodes, history), Recovery(self.system)
         self.periods: list[Period] = []
         self.errors: list[str] = []
         self._checkers: list[Checker] = []
         self._classified = 0
+
+    @property
+    def cluster(self) -> Cluster:
+        return self.system.cluster
 
     def start(self) -> bool:
         """Create the cluster and start the workload. Return whether the cluster has become healthy."""
@@ -51,7 +58,10 @@ class Run:
         with (first.data / 'postgresql.base.conf').open('a') as file:
             file.write("include_if_exists '../../overrides.conf'\n")
         self.system.workload.create_schema(first)
+        # Neither initdb nor the harness has synced its files.
+        first.disk.sync()
         self.system.workload.start()
+        self.system.standby = next(iter(self._clusters[1:]), None)
         if problem := self.recovery.wait(240):
             self.system.report('no-recovery', f'after the bootstrap, {problem.text}', problem.node or first)
             return False
@@ -82,29 +92,31 @@ class Run:
         if not consumer.wait_until_ready() or self.recovery.wait():
             self.system.report('consumer-stopped', 'after the bootstrap, a member has no usable slot', self.cluster.nodes[0])
 
-    def play(self, episode: Episode) -> bool:
+    def play(self, episode: Episode, has_fixed_roles: bool = False) -> bool:
         """Run the steps, wait for the recovery and run the checkers. Return whether the run can continue."""
         number, start, threads = len(self.periods) + 1, self.history.now, []
+        roles = self._roles(self.cluster.synchronous_standbys()) if has_fixed_roles else None
         for step in episode:
             event = self._wait_for_trigger(step)
-            threads.append(threading.Thread(target=self._perform, args=(step, episode, number, event), daemon=True))
+            targets = self._select(step, event, roles or self._roles())
+            threads.append(threading.Thread(target=self._perform, args=(step, episode, number, targets), daemon=True))
             threads[-1].start()
         # Like a service manager, the harness restarts an agent that has exited.
         while any(thread.is_alive() for thread in threads):
             if self.history.now > start + EPISODE_TIMEOUT:
                 raise Failed(f'a step of episode {number} did not end')
-            for node in self.cluster.nodes:
+            for node in self.system.nodes:
                 if not node.is_exit_expected:
                     node.start()
             time.sleep(0.5)
         has_recovered = self.recovery.recover(number, self._spans(number))
-        period = Period(start, self.history.now, self._spans(number), self.cluster.primary if has_recovered else None)
+        end, primary = self.history.now, self.cluster.primary if has_recovered else None
+        period = Period(start, end, self._spans(number), primary, self.history.events_between(start, end, PROMOTION))
         self.periods.append(period)
         for checker in self._checkers:
             checker.check(period)
-        if has_recovered and period.includes('restore'):
-            # With tablespaces, the previous data would prevent a reinitialization.
-            self.cluster.control(['restore', SCOPE, '--delete-previous', '--force'])
+        if has_recovered:
+            clean_up(self.cluster, period)
         self.classify_findings()
         return has_recovered
 
@@ -124,23 +136,26 @@ class Run:
         index = len(self.history.events) + step.events - 1
         return poll(lambda: next(iter(self.history.events[index:]), None), step.delay, 0.02)
 
-    def _select(self, step: Step, event: Event | None) -> tuple[Node, Node]:
-        """Return the step's target and its replica. Without a primary, the last one counts."""
-        primary = self.cluster.primary or self.cluster.node(self.history.writes[-1].term.member)
-        replicas = [node for node in self.cluster.nodes if node is not primary]
-        replica = replicas[step.replica % len(replicas)]
-        if step.target == TRIGGER and event:
-            return self.cluster.node(event.member), replica
-        return primary if step.target == PRIMARY else replica, replica
+    def _roles(self, first: Collection[str] = ()) -> list[Node]:
+        """Return the primary and then the replicas, beginning with `first`. Without a primary, the last one counts."""
+        primary = self.cluster.primary or self.system.leader_at(self.history.now)
+        return sorted(self.cluster.nodes, key=lambda node: (node is not primary, node.name not in first, bool(node.tags)))
 
-    def _perform(self, step: Step, episode: Episode, number: int, event: Event | None) -> None:
+    @staticmethod
+    def _select(step: Step, event: Event | None, roles: list[Node]) -> Targets:
+        primary, *replicas = roles
+        replica = replicas[step.replica % len(replicas)] if replicas else None
+        triggers = [node for node in roles if step.target == TRIGGER and event and event.member == node.name]
+        return Targets(next(iter(triggers), primary if step.target == PRIMARY else replica or primary), replica, roles)
+
+    def _perform(self, step: Step, episode: Episode, number: int, targets: Targets) -> None:
         action, planned = ACTIONS[step.action], [other.action for other in episode]
         span = Span(action.name, action.category, number, self.history.now, is_disruptive=action.category == FAULT)
         self.history.spans.append(span)
         try:
             if self.cluster.is_python and not action.is_portable:
                 raise Skipped('Patroni lacks this command')
-            action.run(Context(self.system, span, *self._select(step, event), step.seconds, step.seed, planned))
+            action.run(Context(self.system, span, targets, step.seconds, step.seed, planned))
         except Skipped as reason:
             span.has_run, span.is_disruptive, span.outcome = False, False, f'skipped: {reason}'
         except Exception:  # noqa: BLE001
@@ -161,8 +176,8 @@ def running(
 ) -> Iterator[Run]:
     """Provide a run, and save its logs to `directory` at the end. A process can do this only once."""
     with contextlib.ExitStack() as cleanup:
-        cluster = Cluster(setup, programs, seed, cleanup)
-        run = Run(cluster, History(), interval, writers)
-        cleanup.callback(cluster.save_logs, directory)
+        deployment = Deployment(setup, programs, seed, cleanup)
+        run = Run(deployment, History(), interval, writers)
+        cleanup.callback(deployment.save_logs, directory)
         cleanup.callback(run.stop)
         yield run

@@ -6,12 +6,12 @@ import random
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
-from .actions import ACTIONS, FAULT, OPERATOR, Action
+from .actions import ACTIONS, FAULT, LOAD, OPERATOR, Action
 from .cluster_setup import Setup
 
 PRIMARY, REPLICA, TRIGGER = 'primary', 'replica', 'trigger'
 # The manual offers no automatic recovery if one of these actions overlaps another, because each can remove a copy of the data.
-EXCLUSIVE = {'lose-disk', 'reinit', 'restore', 'upgrade'}
+EXCLUSIVE = {'lose-disk', 'reinit', 'restore', 'upgrade', 'remove-member', 'standby-drill'}
 
 
 @dataclass(frozen=True)
@@ -39,17 +39,18 @@ class Step:
 Episode = list[Step]
 
 
-def draw_schedule(seed: int, setup: Setup, episodes: int, only: Collection[str] = ()) -> list[Episode]:
+def draw_schedule(seed: int, setup: Setup, episodes: int, only: Collection[str] = (), is_portable: bool = False) -> list[Episode]:
     """Each run uses a random subset of the actions, so that the same combinations recur with different timings."""
     generator = random.Random(f'schedule {seed}')
     possible = [
         action for action in ACTIONS.values() if action.requires(setup) and (action.name in only if only else action.weight)
     ]
+    possible = [action for action in possible if action.is_portable or not is_portable]
     subset = [action for action in possible if only or generator.random() < 0.25 + 0.15 * action.weight]
-    return [_draw_episode(generator, subset or possible) for _ in range(episodes if possible else 0)]
+    return [_draw_episode(generator, setup, subset or possible) for _ in range(episodes if possible else 0)]
 
 
-def _draw_episode(generator: random.Random, actions: Sequence[Action]) -> Episode:
+def _draw_episode(generator: random.Random, setup: Setup, actions: Sequence[Action]) -> Episode:
     def draw(categories: Collection[str], count: int) -> list[Action]:
         choices = [action for action in actions if action.category in categories]
         return generator.choices(choices, [action.weight or 1 for action in choices], k=count) if choices else []
@@ -64,6 +65,12 @@ def _draw_episode(generator: random.Random, actions: Sequence[Action]) -> Episod
     # Most commands are brief, so they overlap a fault only if they start after it.
     if generator.random() < 0.65:
         chosen.sort(key=lambda action: action.category == OPERATOR)
+    # A command that overlaps only load must succeed.
+    if generator.random() < 0.15:
+        chosen = draw({LOAD}, 1) + draw({OPERATOR}, 1) or chosen
+    # Load needs a primary, so it starts first.
+    if generator.random() < 0.65:
+        chosen.sort(key=lambda action: action.category != LOAD)
     chosen = [action for action in chosen if action.runs_alone][:1] or chosen
     steps: Episode = []
     replica = generator.randrange(12)
@@ -71,7 +78,8 @@ def _draw_episode(generator: random.Random, actions: Sequence[Action]) -> Episod
         if action.name in EXCLUSIVE and any(step.action in EXCLUSIVE for step in steps):
             continue
         events = generator.choice([0, 0, 1, 2, 3, 5]) if steps else 0
-        seconds = generator.uniform(*generator.choices([(1, 5), (5, 25), (25, 60)], [3, 5, 2])[0])
+        # Only a fault that outlasts the bound of a failover shows that the cluster recovers without the failed part.
+        seconds = generator.uniform(*generator.choices([(1, 5), (5, 25), (25, setup.failover_timeout + 15)], [3, 5, 2])[0])
         steps.append(
             Step(
                 action.name,

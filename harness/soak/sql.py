@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import socket
 import struct
+import time
 from pathlib import Path
 from typing import Self
 
@@ -18,14 +19,15 @@ class SQLError(OSError):
 class Session:
     """A superuser session on a Unix socket, which no network fault affects. All methods raise OSError."""
 
-    def __init__(self, directory: Path, timeout: float, settings: str = '') -> None:
+    def __init__(self, directory: Path, timeout: float, settings: str = '', is_replication: bool = False) -> None:
         self._socket = socket.socket(socket.AF_UNIX)
         self._socket.settimeout(timeout)
         self._stream = self._socket.makefile('rb')
         try:
             self._socket.connect(f'{directory}/.s.PGSQL.{PORT}')
             # Thousands of errors are expected, and would hide the server's other log lines.
-            words = ('user', 'postgres', 'database', 'postgres', 'options', f'-c log_min_messages=panic {settings}', '', '')
+            words = ['user', 'postgres', 'database', 'postgres', 'options', f'-c log_min_messages=panic {settings}']
+            words += ['replication', 'database' if is_replication else 'off', '', '']
             body = struct.pack('!i', 196608) + '\0'.join(words).encode()
             self._socket.sendall(struct.pack('!i', len(body) + 4) + body)
             self._read_response()
@@ -35,9 +37,29 @@ class Session:
 
     def query(self, sql: str) -> Rows:
         """Return the rows of all statements. NULL is returned as an empty string."""
-        body = sql.encode() + b'\0'
-        self._socket.sendall(b'Q' + struct.pack('!i', len(body) + 4) + body)
+        self._send(b'Q', sql.encode() + b'\0')
         return self._read_response()
+
+    def stream_without_confirming(self, slot: str, seconds: float) -> None:
+        """Read a logical slot and answer the keepalive messages, but confirm nothing after the first of them."""
+        self._send(b'Q', f'START_REPLICATION SLOT {slot} LOGICAL 0/0\0'.encode())
+        deadline, confirmed = time.monotonic() + seconds, b''
+        while (remaining := deadline - time.monotonic()) > 0:
+            self._socket.settimeout(remaining)
+            kind, body = self._read_message()
+            # A keepalive message has the server's LSN, its time, and a flag that requests a reply.
+            if kind == b'd' and body.startswith(b'k') and (body[-1] or not confirmed):
+                confirmed = confirmed or body[1:9]
+                # During a shutdown, the server answers each reply with another request.
+                time.sleep(0.2)
+                self._send(b'd', b'r' + body[1:9] + 2 * confirmed + bytes(9))
+
+    def _send(self, kind: bytes, body: bytes) -> None:
+        self._socket.sendall(kind + struct.pack('!i', len(body) + 4) + body)
+
+    def _read_message(self) -> tuple[bytes, bytes]:
+        kind, length = struct.unpack('!ci', self._read(5))
+        return kind, self._read(length - 4)
 
     def _read(self, count: int) -> bytes:
         if len(data := self._stream.read(count)) < count:
@@ -48,8 +70,7 @@ class Session:
         rows: Rows = []
         error = ''
         while True:
-            kind, length = struct.unpack('!ci', self._read(5))
-            body = self._read(length - 4)
+            kind, body = self._read_message()
             # A commit whose wait for a standby was cancelled only causes a warning, but is not a synchronous commit.
             if kind == b'E' or (kind == b'N' and b'wait for synchronous replication' in body):
                 error = next(field[1:] for field in body.split(b'\0') if field.startswith(b'M')).decode(errors='replace')

@@ -68,8 +68,8 @@ def summary(outcomes: Sequence[Outcome]) -> str:
 def comparison(campaigns: Mapping[str, Sequence[Outcome]]) -> str:
     """Compare the episodes that every campaign has completed, in clusters whose members all ran the same program.
 
-    An episode is omitted if a campaign skipped one of its restores, rolling restarts or checks of `ready`, because these
-    interrupt writes.
+    An episode is omitted if a campaign skipped one of its restores, upgrades, rolling restarts or checks of `ready`, because
+    these interrupt writes.
     """
     usable = [
         {outcome.seed: outcome for outcome in outcomes if outcome.verdict != HARNESS_ERROR and not outcome.is_mixed}
@@ -80,7 +80,7 @@ def comparison(campaigns: Mapping[str, Sequence[Outcome]]) -> str:
         for seed in set.intersection(*map(set, usable))
         for number in range(1, min(len(runs[seed].episodes) for runs in usable) + 1)
         if not any(
-            span.episode == number and span.action in ('restore', 'rolling-restart', 'fail-after-ready')
+            span.episode == number and span.action in ('restore', 'upgrade', 'rolling-restart', 'fail-after-ready')
             for runs in usable
             for span in runs[seed].spans
         )
@@ -107,7 +107,12 @@ def comparison(campaigns: Mapping[str, Sequence[Outcome]]) -> str:
                 f'{sum(figure.commits for figure in figures):,}',
                 sum(finding.count for finding in lost if not finding.excuse),
                 sum(finding.count for finding in lost if finding.excuse),
-                sum(finding.kind == 'no-recovery' for _, finding in findings),
+                sum(finding.count for _, finding in findings if finding.kind == 'lost-local-commits'),
+                *(
+                    len({(seed, finding.episode) for seed, finding in findings if finding.kind in kinds})
+                    for kinds in (('no-recovery',), ('consumer-stopped',), ('consumer-gap',))
+                ),
+                f'{1 - sum(downtimes) / (sum(figure.seconds for figure in figures) or 1):.1%}',
                 f'{sum(downtimes):,.0f} s',
                 f'{statistics.median(downtimes):.1f} s',
             ]
@@ -119,7 +124,11 @@ def comparison(campaigns: Mapping[str, Sequence[Outcome]]) -> str:
         'Acknowledged commits',
         'Lost commits',
         'Lost commits that the manual allows',
-        'Episodes without an automatic recovery',
+        'Lost commits with `synchronous_commit = local`',
+        'Episodes that needed an operator',
+        'Episodes in which the logical consumer needed a new slot',
+        'Episodes in which the logical consumer skipped commits',
+        'Availability for writes during the episodes',
         'Total write downtime',
         'Median write downtime per episode',
     ]

@@ -5,12 +5,14 @@ import time
 import traceback
 from pathlib import Path
 
+from .checkers.contents import check_integrity
 from .final_restore import check_restore
 from .history import ROWS
 from .outcome import EpisodeFigures, Outcome
 from .plan import Plan
 from .programs import Programs
 from .run import Run, running
+from .safeguards import downtime_by_safeguard
 from .timeline import as_svg, as_text
 
 
@@ -21,9 +23,13 @@ def work(directory: Path, programs: Programs) -> None:
     try:
         with running(setup, programs, plan.seed, directory) as run:
             try:
-                outcome.has_stopped_early = not (run.start() and all(run.play(episode) for episode in plan.episodes))
-                if not outcome.has_stopped_early and setup.has_backups:
-                    check_restore(run.system)
+                outcome.has_stopped_early = not (
+                    run.start() and all(run.play(episode, plan.has_fixed_roles) for episode in plan.episodes)
+                )
+                if not outcome.has_stopped_early:
+                    check_integrity(run.system)
+                    if setup.has_backups:
+                        check_restore(run.system)
             finally:
                 record(run, outcome, directory)
     except KeyboardInterrupt:
@@ -46,11 +52,15 @@ def record(run: Run, outcome: Outcome, directory: Path) -> None:
             period.end - period.start,
             sum(end - start for start, end in history.gaps(period.start, period.end)),
             len(history.writes_between(period.start, period.end, ROWS)),
+            downtime_by_safeguard(history, period.start, period.end, run.cluster.setup),
         )
         for period in run.periods
     ]
     (directory / 'timeline.txt').write_text(as_text(history, outcome))
-    (directory / 'timeline.svg').write_text(as_svg(history, outcome, [node.name for node in run.cluster.nodes]))
+    (directory / 'timeline.svg').write_text(as_svg(history, outcome, [node.name for node in run.nodes]))
     with (directory / 'history.jsonl').open('w') as file:
-        for entry in [*(event._asdict() for event in history.events), *(write._asdict() for write in history.writes)]:
+        for entry in [
+            *(event._asdict() for event in history.events + history.messages),
+            *(write._asdict() for write in history.writes),
+        ]:
             print(json.dumps(entry, ensure_ascii=False), file=file)

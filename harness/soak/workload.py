@@ -5,10 +5,10 @@ from __future__ import annotations
 import contextlib
 import itertools
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
-from .cluster import Cluster
-from .history import LOCAL_ROWS, ROWS, History, Term, Write
+from .cluster_setup import Setup
+from .history import EARLY_REPLAY, LOCAL_ROWS, ROWS, Event, History, Term, Write
 from .node import Node
 from .sql import Session
 
@@ -16,14 +16,18 @@ LOCAL_COMMIT = '-c synchronous_commit=local'
 # A frozen server responds when it resumes, and that response is evidence.
 SESSION_TIMEOUT = 600
 REPLICA_STATE = """SELECT pg_is_in_recovery(), (SELECT status FROM pg_stat_wal_receiver), pg_last_wal_receive_lsn(),
-    (SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'consumer' AND wal_status <> 'lost')"""
+    (SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'consumer' AND wal_status <> 'lost'),
+    extract(epoch FROM clock_timestamp() - pg_last_xact_replay_timestamp()),
+    pg_last_xact_replay_timestamp() > pg_postmaster_start_time()"""
+# Updates of existing pages reveal a rewind or a restore that has missed a block.
+ACCOUNTS = 2000
 
 
 class Workload:
     """Every server has its own clients, which write to it for as long as it accepts writes, whatever its role should be."""
 
-    def __init__(self, cluster: Cluster, history: History, interval: float, writers: int) -> None:
-        self._cluster, self._history, self._interval, self._writers = cluster, history, interval, writers
+    def __init__(self, setup: Setup, nodes: Sequence[Node], history: History, interval: float, writers: int) -> None:
+        self._setup, self._nodes, self._history, self._interval, self._writers = setup, nodes, history, interval, writers
         self._ids, self._stopping = itertools.count(1), threading.Event()
         # The last time at which each replica's received LSN changed.
         self.received_at: dict[str, float] = {}
@@ -31,19 +35,22 @@ class Workload:
         self._without_slot: set[str] = set()
 
     def create_schema(self, primary: Node) -> None:
-        tablespace = 'TABLESPACE extra' if self._cluster.setup.has_tablespace else ''
+        tablespace = 'TABLESPACE extra' if self._setup.has_tablespace else ''
         with primary.session(120, LOCAL_COMMIT) as session:
             if tablespace:
-                session.query(f"CREATE TABLESPACE extra LOCATION '{self._cluster.dir}/mnt/tablespace'")
+                session.query(f"CREATE TABLESPACE extra LOCATION '{primary.sandbox.dir}/mnt/tablespace'")
             session.query(
                 f'CREATE TABLE {ROWS} (id bigint PRIMARY KEY) {tablespace}; CREATE TABLE {LOCAL_ROWS} (id bigint PRIMARY KEY);'
-                'CREATE TABLE lookup (value int); CREATE TABLE bulk (value text); CREATE TABLE sentinels (value text)'
+                'CREATE TABLE lookup (value int); CREATE TABLE bulk (value text); CREATE TABLE sentinels (value text);'
+                f'CREATE TABLE accounts (id int PRIMARY KEY, balance int, note text) {tablespace}; CREATE EXTENSION amcheck;'
+                f'INSERT INTO accounts SELECT id, 0, md5(id::text) FROM generate_series(1, {ACCOUNTS}) id'
             )
 
     def start(self) -> None:
-        for node in self._cluster.nodes:
+        for node in self._nodes:
             self._start_client(node, self._probe, LOCAL_COMMIT)
             self._start_client(node, self._change_schema, '-c lock_timeout=2s')
+            self._start_client(node, self._update, LOCAL_COMMIT)
             for number in range(self._writers):
                 self._start_client(node, self._write_briefly if number % 2 else self._write)
 
@@ -53,7 +60,7 @@ class Workload:
     def _start_client(self, node: Node, client: Callable[[Node, Session], None], settings: str = '') -> None:
         def run() -> None:
             while not self._stopping.is_set():
-                if node.is_primary or client == self._probe:
+                if (node.is_primary and node.has_clients) or client == self._probe:
                     with contextlib.suppress(OSError), node.session(SESSION_TIMEOUT, settings) as session:
                         client(node, session)
                 if client == self._probe:
@@ -86,9 +93,14 @@ class Workload:
             if state[2] != previous_lsn:
                 self.received_at[node.name], previous_lsn = self._history.now, state[2]
             (self._without_slot.add if state[3] == '0' else self._without_slot.discard)(node.name)
+            # The delay does not apply before a new copy is consistent.
+            if state[5] == 't' and float(state[4]) < node.apply_delay - 1:
+                self._history.messages.append(Event(self._history.now, node.name, EARLY_REPLAY))
             if self._stopping.wait(2 * self._interval):
                 return
-        if self._cluster.setup.has_consumer and node.name in self._without_slot:
+        while not node.has_clients and session.query('SELECT 1') and not self._stopping.wait(2 * self._interval):
+            self._observe(node, is_primary=True, is_streaming=False)
+        if self._setup.has_consumer and node.name in self._without_slot:
             self._without_slot.remove(node.name)
             self._history.record_event(node.name, 'promoted without the slot')
         while not self._stopping.is_set():
@@ -106,6 +118,10 @@ class Workload:
         for _ in range(10):
             self._history.writes.append(self.insert(node, session, ROWS))
             self._stopping.wait(2 * self._interval)
+
+    def _update(self, _node: Node, session: Session) -> None:
+        while not self._stopping.wait(1):
+            session.query(f'UPDATE accounts SET balance = balance + 1 WHERE id = (SELECT (random() * {ACCOUNTS})::int)')
 
     def _change_schema(self, _node: Node, session: Session) -> None:
         """Take an exclusive lock regularly. Its replay conflicts with long queries on the replicas."""

@@ -1,20 +1,25 @@
 """Everything that a schedule can do to a cluster. Importing a module registers its actions."""
 
-from . import backups, commands, diagnostics, faults, load, slowness, upgrades
-from .registry import ACTIONS, FAULT, OPERATOR, Action, Context, Skipped
+from . import backups, commands, diagnostics, faults, load, membership, outages, slowness, standby, upgrades
+from .registry import ACTIONS, FAULT, LOAD, OPERATOR, Action, Context, Skipped, Targets
 
 __all__ = [
     'ACTIONS',
     'FAULT',
+    'LOAD',
     'OPERATOR',
     'Action',
     'Context',
     'Skipped',
+    'Targets',
     'backups',
     'commands',
     'diagnostics',
     'faults',
     'load',
+    'membership',
+    'outages',
     'slowness',
+    'standby',
     'upgrades',
 ]

@@ -20,7 +20,7 @@ def backup(context: Context) -> None:
         return {path.parent.name for path in context.cluster.dir.glob('volatile/repository/**/backup.manifest')}
 
     before = labels()
-    if context.control('backup', 'now', SCOPE).status == 0:
+    if context.expect_success(context.control('backup', 'now', SCOPE).status == 0):
         context.require_effect('the repository has no new backup', lambda: labels() - before)
 
 
@@ -52,7 +52,7 @@ def restore(context: Context) -> None:
 
     def run(*arguments: str) -> bool:
         previous_plan = context.cluster.read_key('restore')
-        if context.control('restore', SCOPE, *arguments, '--force').status == 0:
+        if context.expect_success(context.control('restore', SCOPE, *arguments, '--force').status == 0):
             context.span.discards_until = context.history.now
             return True
         # A restore can continue after its command has failed.
@@ -78,7 +78,15 @@ def restore_dcs(context: Context) -> None:
     """Replace etcd with its last backup, or with an empty one."""
     if context.episode_includes('lose-disk'):
         raise Skipped('a member has lost its data')
-    is_empty = context.random.random() < 0.2 and not context.cluster.setup.is_mixed
+    replace_dcs(context, is_empty=context.random.random() < 0.2 and can_empty_dcs(context))
+
+
+def can_empty_dcs(context: Context) -> bool:
+    """A member without data bootstraps a new database in an empty DCS."""
+    return not context.cluster.setup.is_mixed and not {'lose-disk', 'add-member'}.intersection(context.planned)
+
+
+def replace_dcs(context: Context, is_empty: bool) -> None:
     context.span.target, context.span.is_disruptive = 'empty' if is_empty else 'last backup', True
     # Kubernetes requires that no API server runs while its etcd is restored.
     cluster = context.cluster

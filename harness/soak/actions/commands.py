@@ -4,6 +4,7 @@ import contextlib
 import re
 import signal
 import subprocess
+from collections.abc import Iterator
 
 from lab.wait import poll
 
@@ -15,7 +16,8 @@ from .registry import ACTIONS, FAULT, OPERATOR, SLOWNESS, Context, Skipped, acti
 STOP_TIMEOUT = 300
 
 
-def _change_leader(context: Context, *arguments: object) -> None:
+def _change_leader(context: Context, *arguments: object) -> bool:
+    """Return whether the command has reported a new leader."""
     output = context.control(*arguments, SCOPE, '--force').output
     if re.search(r'failed, details: 4\d\d|^Error: Member .* (already|does not exist)', output, re.MULTILINE):
         context.span.is_disruptive = False
@@ -25,12 +27,22 @@ def _change_leader(context: Context, *arguments: object) -> None:
         poll(lambda: context.history.has_event(node.name, 'new timeline', start) or context.is_last_step, 150, 0.3)
         if not any(span.is_disruptive or span.target == node.name and span.category == SLOWNESS for span in context.other_spans):
             context.require_event(node, 'new timeline')
+    return bool(found)
 
 
 @action(OPERATOR, weight=4)
 def switchover(context: Context) -> None:
     candidate = ['--candidate', context.affect(context.replica).name] if context.random.random() < 0.6 else []
-    _change_leader(context, 'switchover', *candidate)
+    cluster, leader = context.cluster, context.system.leader_at(context.span.start)
+    listed = cluster.synchronous_standbys() if cluster.setup.is_synchronous and context.is_undisturbed else None
+    eligible = [
+        node
+        for node in ([context.replica] if candidate else cluster.replicas)
+        if 'nofailover' not in node.tags and (listed is None or node.name in listed)
+    ]
+    # A bulk write can exceed maximum_lag_on_failover.
+    if not _change_leader(context, 'switchover', *candidate) and eligible and not context.episode_includes('bulk-write'):
+        context.expect_success(False, leader, *eligible)
 
 
 @action(OPERATOR, weight=0.7)
@@ -42,15 +54,16 @@ def failover(context: Context) -> None:
 @action(OPERATOR, weight=2.5)
 def restart(context: Context) -> None:
     node = context.affect(context.node)
-    if 'Success: restart' in context.control('restart', SCOPE, node.name, '--force').output:
+    if context.expect_success('Success: restart' in context.control('restart', SCOPE, node.name, '--force').output, node):
         context.require_event(node, 'server start')
 
 
 @action(OPERATOR, is_portable=False)
 def rolling_restart(context: Context) -> None:
-    if context.control('restart', SCOPE, '--rolling', '--timeout', 60, '--force').status == 0:
+    has_succeeded = context.control('restart', SCOPE, '--rolling', '--timeout', 60, '--force').status == 0
+    if context.expect_success(has_succeeded, *context.cluster.nodes):
         # The command does not restart a member that is absent from the DCS.
-        is_complete = not any(span.is_disruptive or span.action == 'stop-agent' for span in context.other_spans)
+        is_complete = not any(span.is_disruptive or span.action in ('stop-agent', 'add-member') for span in context.other_spans)
         for node in context.cluster.nodes if is_complete else []:
             context.require_event(node, 'server start')
 
@@ -63,11 +76,12 @@ def reload(context: Context) -> None:
         context.system.reloaded.discard(node.name)
         node.configuration['postgresql']['parameters']['temp_buffers'] += 1
         node.write_configuration()
-        if 'Reload request received' in context.control('reload', SCOPE, node.name, '--force').output:
+        output = context.control('reload', SCOPE, node.name, '--force').output
+        if context.expect_success('Reload request received' in output, node):
             context.system.reloaded.add(node.name)
 
 
-@action(OPERATOR, weight=1.2)
+@action(OPERATOR, weight=2)
 def reinit(context: Context) -> None:
     node = context.affect(context.replica)
     # No base backup includes a file with this prefix.
@@ -76,7 +90,9 @@ def reinit(context: Context) -> None:
         marker.touch()
     # With --wait, Patroni's command waits indefinitely for a member that has failed.
     wait = ['--wait'] if not context.cluster.is_python and node.is_tested and context.random.random() < 0.7 else []
-    if 'Reinitialize is completed' in context.control('reinit', SCOPE, node.name, '--force', *wait).output:
+    output = context.control('reinit', SCOPE, node.name, '--force', *wait).output
+    context.expect_success('Success: reinitialize' in output, node)
+    if 'Reinitialize is completed' in output:
         context.require_effect(f'{node.name} has kept its data directory', lambda: not marker.exists(), node)
 
 
@@ -88,7 +104,9 @@ def edit_config(context: Context) -> None:
         (['postgresql', 'parameters', 'max_connections'], context.random.randrange(40, 75)),
         (['synchronous_mode'], context.random.choice(['on', 'quorum'])),
     ]
-    ((path, value),) = context.random.choices(changes, [4, 4, context.cluster.setup.is_synchronous])
+    setup = context.cluster.setup
+    # A standby cluster would have to raise max_connections first.
+    ((path, value),) = context.random.choices(changes, [4, 0 if setup.has_standby_cluster else 4, setup.is_synchronous])
 
     def is_stored() -> bool:
         stored: object = context.cluster.read_key('config')
@@ -100,14 +118,17 @@ def edit_config(context: Context) -> None:
 
     context.span.target = f'{path[-1]}={value}'
     with context.system.configuration_lock:
-        if context.control('edit-config', SCOPE, '--force', '--quiet', '-s', f'{".".join(path)}={value}').status == 0:
+        result = context.control('edit-config', SCOPE, '--force', '--quiet', '-s', f'{".".join(path)}={value}')
+        if context.expect_success(result.status == 0):
             context.require_effect('the DCS does not have the new value', is_stored)
 
 
 def _can_resume_unattended(context: Context) -> bool:
     """If at most one agent exits and nothing else fails, the replicas must detect a primary that runs without its agent."""
     failures = [
-        name for name in context.planned if ACTIONS[name].category == FAULT or name in ('stop-agent', 'slow-link', 'restore-dcs')
+        name
+        for name in context.planned
+        if ACTIONS[name].category == FAULT or name in ('stop-agent', 'remove-member', 'slow-link', 'restore-dcs')
     ]
     return failures in ([], ['stop-agent'], ['kill-agent'])
 
@@ -126,28 +147,34 @@ def pause(context: Context) -> None:
             return 'Aborting resume' in context.control('resume', SCOPE, answer=answer).output
 
     with context.system.configuration_lock:
-        if 'Success: cluster management is paused' in context.control('pause', SCOPE).output:
+        if context.expect_success('Success: cluster management is paused' in context.control('pause', SCOPE).output):
             context.require_effect('the DCS does not have the setting', is_stored)
     context.wait()
     # If the cluster is still in maintenance mode after the last step, the recovery resumes it.
     poll(lambda: not is_resume_declined() or context.is_last_step, STOP_TIMEOUT, 5)
 
 
-@action(OPERATOR, weight=2)
-def stop_agent(context: Context) -> None:
-    node = context.affect(context.node)
-    if not node.is_agent_running:
-        raise Skipped('the agent is not running')
-    with node.kept_down:
+@contextlib.contextmanager
+def agent_stopped(context: Context) -> Iterator[None]:
+    """Stop the selected agent as a service manager does, and start it again at the end."""
+    with (node := context.affect(context.node)).kept_down:
         try:
             status = node.signal_agent(signal.SIGTERM).wait(STOP_TIMEOUT)
         except subprocess.TimeoutExpired:
             context.system.report('command-hangs', f'the agent of {node.name} did not exit after SIGTERM', node)
             node.kill()
-            return
-        context.span.outcome = f'exit status {status}'
-        # If no replica has all WAL, the leader keeps its lock. An ordinary failover follows when the lock expires.
-        context.span.is_disruptive = context.cluster.read_text('leader') in (None, node.name)
-        if status == 0 and not context.episode_includes('pause', 'restore-dcs', 'kill-agent'):
-            context.require_effect(f'PostgreSQL still runs on {node.name}', lambda: not node.processes(POSTGRES), node)
+        else:
+            context.span.outcome = f'exit status {status}'
+            # If no replica has all WAL, the leader keeps its lock. An ordinary failover follows when the lock expires.
+            context.span.is_disruptive = context.cluster.read_text('leader') in (None, node.name)
+            if status == 0 and not context.episode_includes('pause', 'restore-dcs', 'kill-agent'):
+                context.require_effect(f'PostgreSQL still runs on {node.name}', lambda: not node.processes(POSTGRES), node)
+        yield
+
+
+@action(OPERATOR, weight=2)
+def stop_agent(context: Context) -> None:
+    if not context.node.is_agent_running:
+        raise Skipped('the agent is not running')
+    with agent_stopped(context):
         context.wait()

@@ -25,7 +25,7 @@ def why(context: Context) -> None:
             context.system.report(
                 'false-reassurance',
                 f'no commit was acknowledged for {DETECTION_TIME} s',
-                *context.system.leaders(context.span.start),
+                context.system.leader_at(context.history.now),
             )
             return
         stale = [
@@ -54,7 +54,7 @@ def fail_after_ready(context: Context) -> None:
             context.system.report(
                 'false-readiness',
                 f'no commit was acknowledged for {timeout} s after {node.name} failed',
-                *context.system.leaders(context.span.start),
+                context.system.leader_at(context.history.now),
             )
 
 

@@ -85,7 +85,7 @@ def partition(context: Context) -> None:
     """Separate a node from the DCS, from the other members, or from one of them."""
     node = context.affect(context.node)
     others = [other for other in context.cluster.nodes if other is not node]
-    groups: list[Sequence[Host]] = [context.cluster.dcs_hosts, others, [context.random.choice(others)]]
+    groups: list[Sequence[Host]] = [context.cluster.dcs_hosts, *([others, [context.random.choice(others)]] if others else [])]
     _separate(context, node, context.random.choice(groups))
 
 
@@ -101,7 +101,8 @@ def partition_from_members(context: Context) -> None:
 
 
 def _separate(context: Context, node: Host, hosts: Sequence[Host]) -> None:
-    context.span.outcome = 'from ' + ', '.join(host.name for host in hosts)
+    context.span.peers = [host.name for host in hosts]
+    context.span.outcome = 'from ' + ', '.join(context.span.peers)
     with node.isolated([host.address for host in hosts]):
         context.wait()
 

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import random
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from lab.wait import poll
 
@@ -14,6 +16,7 @@ from ..cluster_setup import Setup
 from ..history import Span
 from ..node import Node
 from ..system import System
+from ..tolerance import is_harmless
 
 OPERATOR, FAULT, SLOWNESS, LOAD = 'operator', 'fault', 'slowness', 'load'
 
@@ -22,24 +25,48 @@ class Skipped(Exception):
     """The action is not possible in the cluster's current state."""
 
 
-class Context:
+class Targets(NamedTuple):
     """`node` is the member that the schedule has selected, and `replica` is the selected replica in any case.
 
-    `planned` has the actions of all steps of the episode, including those that have not started.
+    `roles` has all members, beginning with the primary.
     """
 
-    def __init__(
-        self, system: System, span: Span, node: Node, replica: Node, seconds: float, seed: int, planned: Sequence[str]
-    ) -> None:
-        self.planned = planned
+    node: Node
+    replica: Node | None
+    roles: list[Node]
+
+
+class Context:
+    """`planned` has the actions of all steps of the episode, including those that have not started."""
+
+    def __init__(self, system: System, span: Span, targets: Targets, seconds: float, seed: int, planned: Sequence[str]) -> None:
         self.system, self.cluster, self.history, self.span = system, system.cluster, system.history, span
-        self.node, self.replica, self.seconds, self.random = node, replica, seconds, random.Random(seed)
+        self.node, self._replica, self.roles = targets
+        self.seconds, self.random, self.planned = seconds, random.Random(seed), planned
+
+    @property
+    def replica(self) -> Node:
+        if not self._replica:
+            raise Skipped('the cluster has a single member')
+        return self._replica
 
     def affect(self, node: Node) -> Node:
         """Record the action's target. Slowness on the primary is allowed to cause a failover."""
         self.span.target = node.name
         self.span.is_disruptive |= self.span.category == SLOWNESS and not node.is_streaming
         return node
+
+    @contextlib.contextmanager
+    def part(self, action: str, node: Node | None = None) -> Iterator[Context]:
+        """Record one part of a compound action as a step of its own, so that the checkers have its member and its interval."""
+        category = ACTIONS[action].category
+        span = Span(action, category, self.span.episode, self.history.now, is_disruptive=category == FAULT)
+        self.history.spans.append(span)
+        targets = Targets(node or self.node, self._replica, self.roles)
+        try:
+            yield Context(self.system, span, targets, self.seconds, self.random.randrange(1 << 30), self.planned)
+        finally:
+            span.end = self.history.now
 
     def wait(self) -> None:
         """Let the fault last for the scheduled time."""
@@ -57,6 +84,17 @@ class Context:
         if result.status is None:
             self.system.report('command-hangs', f'"patronictl {arguments[0]}" did not exit')
         return result
+
+    def expect_success(self, has_succeeded: object, *nodes: Node) -> bool:
+        """Return whether a valid command has succeeded. If it has failed on a healthy cluster, report a finding."""
+        if not has_succeeded and self.is_undisturbed:
+            self.system.report('refused-command', f'{self.span.action} failed on a healthy cluster: {self.span.outcome}', *nodes)
+        return bool(has_succeeded)
+
+    @property
+    def is_undisturbed(self) -> bool:
+        """Whether the cluster is as healthy as before the episode. Two commands of one kind can exclude each other."""
+        return all(is_harmless(span) and span.action != self.span.action for span in self.other_spans if span.has_run)
 
     def require_effect(self, effect: str, is_present: Callable[[], object], *nodes: Node) -> None:
         """Report a finding unless the effect of a successful command is present. The observation can lag by a few seconds."""

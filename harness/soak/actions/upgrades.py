@@ -8,9 +8,9 @@ from ..cluster import SCOPE
 from .registry import OPERATOR, Context, Skipped, action
 
 
-@action(OPERATOR, weight=0, requires=lambda setup: setup.is_upgradable, is_portable=False)
+@action(OPERATOR, weight=2, requires=lambda setup: setup.is_upgradable, is_portable=False)
 def upgrade(context: Context) -> None:
-    """Upgrade to the newest PostgreSQL. Once that has succeeded, the product refuses the command."""
+    """Upgrade to the newest PostgreSQL."""
     newest = context.cluster.newest_postgres
     if not newest:
         raise Skipped('the newest PostgreSQL is not installed')
@@ -21,9 +21,13 @@ def upgrade(context: Context) -> None:
         rows = primary.query('SHOW server_version') if primary else None
         return str(rows[0][0]) if rows else None
 
+    if (primary_version() or '').startswith(f'{version}.'):
+        raise Skipped('the cluster has been upgraded')
     # The rehearsal is refused while a member is down, so an operator repeats it.
     for _ in range(3):
         result = context.control('upgrade', version, SCOPE, '--bin-dir', newest, '--force')
+        if not context.episode_includes('prepared-transaction'):
+            context.expect_success(result.status == 0)
         if result.status == 0:
             # Another step can have stopped the primary, so the check waits until there is one.
             running = poll(primary_version, 180, 0.5)
@@ -37,7 +41,7 @@ def upgrade(context: Context) -> None:
 @action(OPERATOR, weight=0, requires=lambda setup: setup.has_backups or setup.is_upgradable, is_portable=False)
 def abort(context: Context) -> None:
     """Cancel the restore or the upgrade of this episode, at a random moment."""
-    kind = 'restore' if context.cluster.setup.has_backups else 'upgrade'
+    kind = 'restore' if 'restore' in context.planned else 'upgrade'
 
     def step() -> str:
         return str((context.cluster.read_key(kind) or {}).get('step'))

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
-from ..history import Span
+from ..cluster import Cluster
+from ..history import Event, Span
 from ..node import Node
 from ..system import System
 
@@ -17,20 +18,24 @@ class Period:
     end: float
     spans: list[Span]
     primary: Node | None
+    promotions: list[Event] = field(default_factory=list)
 
     def includes(self, *actions: str) -> bool:
-        return any(span.action in actions for span in self.spans)
+        return bool(self.steps(*actions))
 
-    @property
-    def has_forced_failover(self) -> bool:
-        return any(span.action == 'failover' and span.is_disruptive for span in self.spans)
+    def steps(self, *actions: str) -> list[Span]:
+        return [span for span in self.spans if span.action in actions]
 
 
 class Checker:
     """One instance checks all episodes of a run, and is created when the cluster is first healthy."""
 
     def __init__(self, system: System) -> None:
-        self.system, self.cluster, self.history, self.setup = system, system.cluster, system.history, system.cluster.setup
+        self.system, self.history, self.setup = system, system.history, system.cluster.setup
+
+    @property
+    def cluster(self) -> Cluster:
+        return self.system.cluster
 
     def check(self, period: Period) -> None:
         """Report findings through `self.system.report`."""

@@ -48,7 +48,7 @@ class Configuration(Checker):
         for node in self.cluster.nodes if desired else []:
             if not (now := running(node)):
                 continue
-            before, local = self._previous[node], node.configuration['postgresql']['parameters']['temp_buffers']
+            before, local = self._previous.get(node), node.configuration['postgresql']['parameters']['temp_buffers']
             if now.work_mem != int(desired['work_mem']):
                 problems['stale-parameter', node.name] = f'has work_mem {now.work_mem} instead of {desired["work_mem"]}'
             elif node.name in self.system.reloaded and now.temp_buffers != local:

@@ -8,16 +8,33 @@ from ..cluster_setup import Setup
 from ..history import LOCAL_ROWS, ROWS, Span, Term, Write
 from ..node import Node
 from ..system import System
+from ..tolerance import DCS_FAULTS, is_harmless
 from .base import Checker, Period
 
+# In a healthy cluster, a commit reaches every replica within this many seconds.
+REPLICATION_TIME = 5
 
-def _can_cause_loss(span: Span, write: Write, survivor: Write | None) -> bool:
-    """A failure does not explain a loss if it began after the change of leader, or affected only the new leader."""
-    if not span.is_disruptive or not survivor:
-        return span.is_disruptive
-    # A network fault also affects the members at the other end.
-    is_local = span.action not in ('failover', 'partition', 'slow-link')
-    return span.start < survivor.acknowledged and not (is_local and span.target == survivor.term.member != write.term.member)
+
+def _is_forced(failover: Span, write: Write, survivor: Write, period: Period, timeout: float) -> bool:
+    """Whether this command replaced the primary that acknowledged `write`."""
+    takeovers = [(event.time, event.member) for event in period.promotions] + [(survivor.acknowledged, survivor.term.member)]
+    term_start = max((time for time, member in takeovers if member == write.term.member and time < write.sent), default=0)
+    since, until = max(failover.start, term_start), min(failover.end + timeout, survivor.acknowledged)
+    return failover.is_disruptive and any(
+        member == failover.target != write.term.member and since < time <= until for time, member in takeovers
+    )
+
+
+def _writer_failures(write: Write, survivor: Write, period: Period, timeout: float) -> list[Span]:
+    """Return the steps that kept the member that acknowledged `write` from passing it on or from being elected."""
+    writer = write.term.member
+    recent = [span for span in period.spans if span.action != 'failover' and span.overlaps(write.sent - timeout, survivor.sent)]
+    failures = [span for span in recent if span.is_disruptive and (span.affects(writer) or span.action in DCS_FAULTS)]
+    # A member that stops cleanly hands its commits over, unless the member that would receive them is down too.
+    absences = [span for span in recent if span.is_disruptive or span.action in ('stop-agent', 'reinit')]
+    if any(span.target and span.target != writer for span in absences):
+        failures += [span for span in absences if span.target == writer]
+    return failures
 
 
 def excuse_for_loss(write: Write, survivor: Write | None, period: Period, setup: Setup) -> str:
@@ -25,15 +42,28 @@ def excuse_for_loss(write: Write, survivor: Write | None, period: Period, setup:
 
     `survivor` is the first commit of a later primary that was not lost.
     """
-    causes = {span.action for span in period.spans if _can_cause_loss(span, write, survivor)}
-    if any(span.action == 'restore' and span.start < write.acknowledged < span.discards_until for span in period.spans):
+    if any(span.start < write.acknowledged < span.discards_until for span in period.steps('restore')):
         return 'the operator restored an earlier state'
-    if 'failover' in causes:
+    delays = [span for span in period.spans if not is_harmless(span) or span.action in ('bulk-write', 'long-query')]
+    if not survivor or not any(span.start - REPLICATION_TIME < write.acknowledged for span in delays):
+        return ''
+    timeout = setup.failover_timeout
+    if any(_is_forced(span, write, survivor, period, timeout) for span in period.steps('failover')):
         return 'the operator forced a failover'
-    if (write.table == LOCAL_ROWS or not setup.is_synchronous) and causes:
-        return 'an asynchronous commit before a failure'
-    if period.includes('restore-dcs') and any(span.is_disruptive and span.action != 'restore-dcs' for span in period.spans):
-        return 'a member failed during a restore of the DCS'
+    failures = _writer_failures(write, survivor, period, timeout)
+    # A member keeps its own commits through a crash, unless another member was promoted in between.
+    is_replaced = survivor.term.member != write.term.member or any(
+        event.member != write.term.member and write.sent < event.time < survivor.sent for event in period.promotions
+    )
+    if not is_replaced:
+        failures = [span for span in failures if span.action in ('lose-disk', 'reinit')]
+    if failures and (write.table == LOCAL_ROWS or not setup.is_synchronous):
+        return 'an asynchronous commit before a failure of its primary'
+    restores = [span for span in failures if span.action == 'restore-dcs']
+    if any(
+        span.affects(write.term.member) and span.overlaps(one.start, one.end + timeout) for span in failures for one in restores
+    ):
+        return 'its primary failed during a restore of the DCS'
     return ''
 
 
@@ -55,21 +85,22 @@ class Durability(Checker):
             return
         acknowledged = list(self.history.writes)
         stored = stored_ids(period.primary, (ROWS, LOCAL_ROWS))
-        groups: dict[tuple[Term, str, str], list[Write]] = defaultdict(list)
+        groups: dict[tuple[Term, str, str, str], list[Write]] = defaultdict(list)
         for index, write in enumerate(acknowledged):
             if write.id not in stored and write.id not in self._lost:
                 self._lost.add(write.id)
                 survivor = next(
                     (later for later in acknowledged[index:] if later.term != write.term and later.id in stored), None
                 )
-                groups[write.term, write.table, excuse_for_loss(write, survivor, period, self.setup)].append(write)
-        leaders = self.history.writers_between(period.start, period.end)
-        for (term, table, excuse), writes in groups.items():
+                excuse = excuse_for_loss(write, survivor, period, self.setup)
+                groups[write.term, (survivor or write).term.member, write.table, excuse].append(write)
+        for (term, successor, table, excuse), writes in groups.items():
             self.system.report(
                 'lost-commits' if table == ROWS else 'lost-local-commits',
                 f'{len(writes)} commits that {term.member} acknowledged on timeline {term.timeline} are missing, '
                 f'from row {writes[0].id} on',
-                *map(self.cluster.node, leaders),
+                self.system.node(term.member),
+                self.system.node(successor),
                 excuse=excuse,
                 count=len(writes),
                 time=writes[0].acknowledged,
@@ -86,7 +117,7 @@ class StrictMode(Checker):
             self.system.report(
                 'asynchronous-commits',
                 f'{member} acknowledged {len(writes)} commits in strict mode while synchronous_standby_names was empty',
-                self.cluster.node(member),
+                self.system.node(member),
                 time=writes[0].sent,
             )
 
@@ -104,8 +135,10 @@ class LogicalDelivery(Checker):
 
         def has_expected_error() -> bool:
             event = 'promoted without the slot'
-            had_no_copy = any(self.history.has_event(node.name, event, since) for node in self.cluster.nodes)
-            return consumer.has_lost_slot or (consumer.lacks_slot and (period.includes('restore') or had_no_copy))
+            is_replaced = any(span.discards_until for span in period.steps('restore')) or period.includes('upgrade')
+            had_no_copy = bool(self.history.events_between(since, period.end, event))
+            # A slot can lack WAL only if it is a copy, which takes a promotion.
+            return (consumer.has_lost_slot and bool(period.promotions)) or (consumer.lacks_slot and (is_replaced or had_no_copy))
 
         poll(lambda: (consumer.read_at or 0) > period.end or has_expected_error(), 90, 0.5)
         if (consumer.read_at or 0) <= period.end:
@@ -123,18 +156,20 @@ class LogicalDelivery(Checker):
             return
         unread = stored_ids(period.primary, (ROWS,)) - consumer.received
         if missed := [write for write in self.history.writes_between(since, period.end, ROWS) if write.id in unread]:
-            leaders = self.history.writers_between(period.start, period.end)
+            operations = period.steps('restore', 'upgrade', 'site-switchover')
+            without_slot = self.history.events_between(since, period.end, 'promoted without the slot')
             cause = (
-                'after a restore'
-                if period.includes('restore')
+                f'after the {operations[0].action}'
+                if operations
                 else 'after the promotion of a replica without the slot'
-                if any(self.history.has_event(name, 'promoted without the slot', since) for name in leaders)
+                if without_slot
                 else 'although the replicas had the slot'
             )
+            successors = [event.member for event in period.promotions if event.time > missed[0].sent]
             self.system.report(
                 'consumer-gap',
                 f'the consumer missed {len(missed)} commits from row {missed[0].id} on without an error {cause}',
-                *map(self.cluster.node, leaders),
+                *map(self.system.node, successors or [period.primary.name]),
                 count=len(missed),
                 time=missed[0].acknowledged,
             )

@@ -13,7 +13,7 @@ MAXIMUM_CONNECTIONS, MAXIMUM_RSS_MEGABYTES = 6, 250
 
 class Processes(Checker):
     def check(self, period: Period) -> None:
-        for node in self.cluster.nodes:
+        for node in self.system.nodes:
             while node.crashes:
                 self.system.report('agent-exit', f'the agent of {node.name} exited with status {node.crashes.pop()}', node)
             if period.primary and not poll(lambda node=node: not self._leak(node), 20, 1):  # type: ignore[misc]

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from itertools import permutations
 from typing import NamedTuple
 
-from ..history import History, Term, Write
+from ..history import History, Span, Term, Write
 from .base import Checker, Period
 
 # A host that resumes can accept writes for this many seconds, until its fencer is scheduled (docs/split-brain.md).
@@ -36,17 +36,29 @@ class SplitBrain(Checker):
                 'split-brain',
                 f'{older.member} accepted {len(writes)} writes within {last - first:.1f} s after {newer.member} '
                 'had become the primary',
-                self.cluster.node(older.member),
-                self.cluster.node(newer.member),
-                excuse=self._excuse(period, older, writes),
+                self.system.node(older.member),
+                excuse=self._excuse(period, older, newer, writes),
                 time=first,
             )
 
-    @staticmethod
-    def _excuse(period: Period, older: Term, writes: list[Write]) -> str:
+    def _excuse(self, period: Period, older: Term, newer: Term, writes: list[Write]) -> str:
         freezes = [span for span in period.spans if span.action == 'freeze-node' and span.target == older.member]
         if all(any(span.start - 1 < write.sent < span.end + RESUME_TOLERANCE for span in freezes) for write in writes):
             return 'a frozen host resumed before its fencer was scheduled'
-        if period.includes('pause') and period.has_forced_failover:
+        promoted, timeout = self.history.terms()[newer][0], self.setup.failover_timeout
+
+        def led_to_promotion(span: Span) -> bool:
+            return span.start < promoted < span.end + timeout
+
+        # The older primary must stop when its agent is running again and the cluster has left maintenance mode.
+        obstacles = [span.end for span in period.spans if span.action in ('pause', 'restore-dcs') or span.affects(older.member)]
+        if max(write.sent for write in writes) > max(obstacles, default=0) + timeout:
+            return ''
+        failovers = [span for span in period.steps('failover') if span.is_disruptive and span.target == newer.member]
+        if any(
+            led_to_promotion(one) and pause.overlaps(one.start, one.end) for one in failovers for pause in period.steps('pause')
+        ):
             return 'the operator promoted a member in maintenance mode'
+        if not self.system.node(newer.member).is_tested and any(map(led_to_promotion, period.steps('pause', 'restore-dcs'))):
+            return f'{newer.member} runs another program, and took a lock that was lost in maintenance mode or a DCS restore'
         return ''

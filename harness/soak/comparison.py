@@ -1,0 +1,75 @@
+"""Runs the same plans on the build under test and on Patroni, and repeats the episodes that differ."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from . import tables
+from .campaign import describe, run_plans
+from .cluster_setup import PATRONI, TESTED
+from .differences import OPERATOR, Difference, find_differences
+from .outcome import Outcome
+from .plan import Plan
+from .programs import Programs
+
+# A difference counts if it recurs in one of this many repetitions, which makes it the result of two runs in three.
+REPETITIONS = 2
+
+
+def plan_for_repetition(plan: Plan, difference: Difference) -> Plan:
+    """Return a plan that ends with the episode of the difference.
+
+    On a new cluster, both products begin the episode with the same leader. The earlier episodes are kept if they can have
+    changed the members or left the state that needed an operator.
+    """
+    *earlier, last = plan.episodes[: difference.episode]
+    lasting = {'add-member', 'remove-member', 'site-switchover', 'standby-drill'}
+    kept = [steps for steps in earlier if difference.kind == OPERATOR or any(step.action in lasting for step in steps)]
+    return replace(plan, episodes=[*kept, last])
+
+
+class Comparison:
+    """`binding_outcomes` are the runs that must pass: those of the build under test, and any with an error of the harness."""
+
+    def __init__(self, programs: Programs, output: Path, jobs: int) -> None:
+        self._products = {name: replace(programs, directories={TESTED: programs.directories[name]}) for name in (TESTED, PATRONI)}
+        self._output, self._jobs = output, jobs
+        self.binding_outcomes: list[Outcome] = []
+
+    def run(self, plans: Sequence[Plan]) -> list[Difference]:
+        by_seed = {str(plan.seed): plan for plan in plans}
+        found = [difference for pair in self._run_pairs(by_seed, self._output).values() for difference in find_differences(*pair)]
+        settled = [difference for difference in found if difference.explanation]
+        doubtful = [difference for difference in found if not difference.explanation]
+        for number in range(1, REPETITIONS + 1):
+            names = {one: f'{one.seed}-{one.episode}{"-whole" if one.kind == OPERATOR else ""}' for one in doubtful}
+            for difference in doubtful:
+                print(f'Repeating: {difference}', flush=True)
+            repeated = {name: plan_for_repetition(by_seed[str(one.seed)], one) for one, name in names.items()}
+            pairs = self._run_pairs(repeated, self._output / f'repetition-{number}')
+            for difference, name in names.items():
+                last = len(repeated[name].episodes)
+                again = {(one.episode, one.kind) for one in find_differences(*pairs[name]) if not one.explanation}
+                if (last, difference.kind) in again:
+                    doubtful.remove(difference)
+                    settled.append(difference)
+        return sorted(settled + [one._replace(explanation=f'not in {REPETITIONS} repetitions') for one in doubtful])
+
+    def _run_pairs(self, plans: Mapping[str, Plan], output: Path) -> dict[str, tuple[Outcome, Outcome]]:
+        """The two runs of a plan start one after the other, so that the load of the host is similar for both."""
+        runs = [(output / product / name, plan, one) for name, plan in plans.items() for product, one in self._products.items()]
+        with contextlib.closing(run_plans(runs, self._jobs, keeps_logs=True)) as results:
+            for directory, outcome in results:
+                if directory.parent.name == TESTED or outcome.errors:
+                    self.binding_outcomes.append(outcome)
+                    print(describe(directory, outcome, self._products[directory.parent.name]), flush=True)
+        return {name: (Outcome.load(output / TESTED / name), Outcome.load(output / PATRONI / name)) for name in plans}
+
+    def report(self, differences: Sequence[Difference]) -> str:
+        """The table covers the first run of each plan."""
+        table = tables.comparison({product: Outcome.load_all(self._output / product) for product in self._products})
+        lines = '\n'.join(f'- {difference}' for difference in differences) or 'The build was not worse in any episode.'
+        return f'{tables.summary(self.binding_outcomes)}\n\n{table}\n\n{lines}'

@@ -1,0 +1,63 @@
+"""Finds the episodes in which the build under test did worse than Patroni."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from .outcome import Outcome
+
+SPLIT_BRAIN, LOSS, LOCAL_LOSS, OPERATOR, DOWNTIME = 'split-brain', 'lost commits', 'lost local commits', 'operator', 'downtime'
+# The findings that count as each kind of difference, whether or not the manual allows them.
+FINDINGS = {
+    SPLIT_BRAIN: ('split-brain',),
+    LOSS: ('lost-commits',),
+    LOCAL_LOSS: ('lost-local-commits',),
+    OPERATOR: ('no-recovery', 'failed-promotion', 'consumer-stopped'),
+}
+# Downtime is clearly longer if it exceeds Patroni's by the longest loop_wait of any setup, and by a quarter.
+MARGIN_SECONDS, MARGIN_FACTOR = 10, 1.25
+
+
+class Difference(NamedTuple):
+    seed: int
+    episode: int
+    kind: str
+    detail: str
+    explanation: str = ''
+
+    def __str__(self) -> str:
+        return f'Seed {self.seed}, episode {self.episode}: {self.kind}: {self.detail} ({self.explanation or "UNEXPLAINED"})'
+
+
+def _count(outcome: Outcome, episode: int, *kinds: str) -> int:
+    return sum(finding.count for finding in outcome.findings if finding.episode == episode and finding.kind in kinds)
+
+
+def _is_clearly_longer(downtime: float, reference: float) -> bool:
+    return downtime > max(reference + MARGIN_SECONDS, reference * MARGIN_FACTOR)
+
+
+def _harm(tested: Outcome, patroni: Outcome, episode: int, kind: str) -> str:
+    """Return the harm that only Patroni's run has done, if it outweighs a difference of this kind."""
+    harms = {'split-brain': 'had split-brain', 'lost-commits': 'lost commits'}
+    if kind in (OPERATOR, DOWNTIME):
+        harms['lost-local-commits'] = 'lost local commits'
+    if kind == OPERATOR and not _count(tested, episode, 'no-recovery', 'failed-promotion'):
+        harms['consumer-gap'] = 'let the consumer skip commits'
+    worse = (text for name, text in harms.items() if _count(patroni, episode, name) > _count(tested, episode, name))
+    return next((f'Patroni {text}' for text in worse), '')
+
+
+def find_differences(tested: Outcome, patroni: Outcome) -> Iterator[Difference]:
+    """Compare two runs of one plan, in the episodes that both have reached."""
+    for episode, (figures, reference) in enumerate(zip(tested.episodes, patroni.episodes), 1):
+        for kind, names in FINDINGS.items():
+            if (count := _count(tested, episode, *names)) and not _count(patroni, episode, *names):
+                yield Difference(tested.seed, episode, kind, f'{count} against none', _harm(tested, patroni, episode, kind))
+        if _is_clearly_longer(figures.downtime, reference.downtime):
+            explanation = _harm(tested, patroni, episode, DOWNTIME)
+            if not _is_clearly_longer(figures.downtime - sum(figures.safeguards.values()), reference.downtime):
+                explanation = explanation or f'safeguard {", ".join(figures.safeguards)}'
+            detail = f'{figures.downtime:.0f} s against {reference.downtime:.0f} s'
+            yield Difference(tested.seed, episode, DOWNTIME, detail, explanation)

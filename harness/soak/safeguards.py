@@ -1,0 +1,47 @@
+"""The rows of docs/dev/safeguards.md that can explain why writes stop for longer than with Patroni."""
+
+import math
+from collections.abc import Callable
+from typing import NamedTuple
+
+from .cluster_setup import Setup
+from .history import History
+
+
+class Safeguard(NamedTuple):
+    """`pattern` matches the log line of an agent that applies the safeguard. `limit` returns the seconds after which it ends."""
+
+    pattern: str
+    limit: Callable[[Setup], float]
+
+
+def _ttl(setup: Setup) -> float:
+    return setup.ttl
+
+
+def _until_repaired(_: Setup) -> float:
+    """The safeguard lasts as long as the fault. The availability checker bounds the time after that."""
+    return math.inf
+
+
+SAFEGUARDS = {
+    'foreign-lock': Safeguard('was acquired on another host or before a reboot', _ttl),
+    'keep-lock': Safeguard('not releasing the leader lock, because a promotion could lose commits', _ttl),
+    'failsafe-restart': Safeguard('waiting up to ttl seconds after the agent restart', _ttl),
+    'empty-dcs': Safeguard('the DCS has no configuration for this cluster; delaying the election', _ttl),
+    'former-lease': Safeguard('the DCS has lost recent changes, and ".*" might still be the primary', _ttl),
+    'fencer': Safeguard('fencer: killed PostgreSQL', _until_repaired),
+    'suspension': Safeguard('suspending PostgreSQL to prevent split-brain', _ttl),
+}
+
+
+def downtime_by_safeguard(history: History, start: float, end: float, setup: Setup) -> dict[str, float]:
+    """A safeguard accounts for the time from its first log line in an outage, up to its limit. No second counts twice."""
+    seconds: dict[str, float] = {}
+    for since, until in history.gaps(start, end):
+        messages = history.events_between(since - 1, until, *SAFEGUARDS)
+        for name in dict.fromkeys(message.name for message in messages):
+            first = next(message.time for message in messages if message.name == name)
+            if (last := min(until, first + SAFEGUARDS[name].limit(setup))) > since:
+                seconds[name], since = seconds.get(name, 0) + last - max(first, since), last
+    return seconds
