@@ -3,7 +3,9 @@
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
+import PatroniPorts
 import PatroniSupport
+import Synchronization
 import SystemPackage
 
 /// A replica starts hot standby only when the WAL shows a complete list of the running transactions. A transaction with
@@ -34,8 +36,30 @@ final class SnapshotWaitProbe {
         self.time = time
     }
 
-    /// Returns the status of such a replica, or nil if the server is in any other state.
+    /// Returns the status of such a replica. Returns nil if the server is in any other state, or at the deadline.
     func observe(_ postmaster: Postmaster, by deadline: Moment) async -> RunningServer? {
+        guard let replica = await findWaitingReplica(postmaster, by: deadline) else { return nil }
+        return await offPool(by: deadline, time: time) { replica.scanWAL {} } ?? nil
+    }
+
+    /// Returns the status of such a replica, or nil if the server is in any other state. The WAL scan can take any
+    /// time. Throws if no read completes for `stallTimeout`, or if the job is cancelled.
+    func observe(_ postmaster: Postmaster, stallTimeout: Duration) async throws(JobFailure) -> RunningServer? {
+        let stall = JobFailure("reading the data directory made no progress for \(stallTimeout.wholeSeconds) s")
+        let deadline = time.now + stallTimeout
+        guard let replica = await findWaitingReplica(postmaster, by: deadline) else {
+            if time.now >= deadline { throw stall }
+            return nil
+        }
+        let scan = BackgroundScan(of: replica, time: time)
+        while true {
+            if let status = await scan.result.value(by: time.now + .milliseconds(200), time: time) { return status }
+            if Task.isCancelled || JobToken.current.isCancelled { throw JobFailure("the task was cancelled") }
+            if time.now - scan.lastProgress >= stallTimeout { throw stall }
+        }
+    }
+
+    private func findWaitingReplica(_ postmaster: Postmaster, by deadline: Moment) async -> WaitingReplica? {
         guard await postmaster.status(by: deadline) == .starting else { return nil }
         if observedPID != postmaster.pid { (observedPID, firstSeen, hasReachedEndOfWAL) = (postmaster.pid, [:], false) }
         let processes = await postmaster.children()
@@ -51,19 +75,9 @@ final class SnapshotWaitProbe {
             let consistent = control.minimumRecoveryEnd, let checkpoint = control.checkpoint,
             let timeline = control.newestTimeline
         else { return nil }
-        let wal = instance.settings.dataDirectory.appending("pg_wal")
-        let found = await offPool(by: deadline, time: time) {
-            // If the WAL ends at the consistent point, its last page might not contain the start of a record.
-            UnreplayedWALScanner.findEnd(in: wal, from: max(checkpoint, consistent), on: timeline)
-                ?? UnreplayedWALScanner.findEnd(in: wal, from: checkpoint, on: timeline)
-        }
-        guard let end = found ?? nil, end >= consistent else { return nil }
-        var server = RunningServer(
-            recovery: .standby(
-                StandbyProgress(received: end, replayed: consistent, replicationState: isStreaming ? "streaming" : nil)),
-            timeline: timeline, version: instance.version ?? 130_000)
-        server.loginRefusal = .awaitingSnapshot
-        return server
+        return WaitingReplica(
+            wal: instance.settings.dataDirectory.appending("pg_wal"), timeline: timeline, checkpoint: checkpoint,
+            consistent: consistent, isStreaming: isStreaming, version: instance.version ?? 130_000)
     }
 
     /// Returns nil if the startup process is computing or waiting for the disk.
@@ -73,5 +87,43 @@ final class SnapshotWaitProbe {
             guard ProcessTable.entry(pid)?.state == "S" else { return nil }
             return ProcessTable.children(of: pid).isEmpty ? .newWAL : .archive
         }
+    }
+}
+
+/// A replica that is waiting for a snapshot, as described by its control file and its processes.
+private struct WaitingReplica: Sendable {
+    let wal: FilePath
+    let timeline: Timeline
+    let checkpoint: LSN
+    let consistent: LSN
+    let isStreaming: Bool
+    let version: Int
+
+    /// Returns the replica's status, or nil if its WAL does not reach the consistent point. This call blocks.
+    func scanWAL(onRead: @escaping @Sendable () -> Void) -> RunningServer? {
+        // If the WAL ends at the consistent point, its last page might not contain the start of a record.
+        let end =
+            UnreplayedWALScanner.findEnd(in: wal, from: max(checkpoint, consistent), on: timeline, onRead: onRead)
+            ?? UnreplayedWALScanner.findEnd(in: wal, from: checkpoint, on: timeline, onRead: onRead)
+        guard let end, end >= consistent else { return nil }
+        var server = RunningServer(
+            recovery: .standby(
+                StandbyProgress(received: end, replayed: consistent, replicationState: isStreaming ? "streaming" : nil)),
+            timeline: timeline, version: version)
+        server.loginRefusal = .awaitingSnapshot
+        return server
+    }
+}
+
+/// A WAL scan that starts when it is created, and records its progress.
+private final class BackgroundScan: Sendable {
+    let result = PendingValue<RunningServer?>()
+    private let lastRead: Mutex<Moment>
+
+    var lastProgress: Moment { lastRead.withLock { $0 } }
+
+    init(of replica: WaitingReplica, time: any TimeSource) {
+        lastRead = Mutex(time.now)
+        Task { result.resolve(await offPool { replica.scanWAL { self.lastRead.withLock { $0 = time.now } } }) }
     }
 }

@@ -51,8 +51,10 @@ actor UnreplayedWALScanner {
     }
 
     /// Returns the end of the last complete record that recovery would reach from `position`. Returns nil if there is
-    /// none or the WAL format is unknown. This call blocks.
-    static func findEnd(in directory: FilePath, from position: LSN, on timeline: Timeline) -> LSN? {
+    /// none or the WAL format is unknown. This call blocks, and calls `onRead` after each read of a segment file.
+    static func findEnd(
+        in directory: FilePath, from position: LSN, on timeline: Timeline, onRead: @escaping @Sendable () -> Void = {}
+    ) -> LSN? {
         var candidates = [(timeline: timeline, start: position)]
         // The receiver might have followed timeline switches that replay has not reached.
         if let newest = HistoryFile.newest(in: directory),
@@ -63,7 +65,7 @@ actor UnreplayedWALScanner {
             candidates += zip(later, rows).map { (timeline: $0, start: $1.switchpoint) }
         }
         for (timeline, start) in candidates.reversed() {
-            guard let wal = try? WALDirectory(directory, timelines: [timeline]) else { return nil }
+            guard let wal = try? WALDirectory(directory, timelines: [timeline], onRead: onRead) else { return nil }
             if let end = findEnd(in: wal, from: start) { return end }
         }
         return nil
@@ -80,7 +82,8 @@ actor UnreplayedWALScanner {
             guard var reader = WALReader(wal.header, wal, firstAfter: max(firstPage, wal.start(of: segment))),
                 reader.next() != nil
             else { continue }
-            while reader.next() != nil {}
+            // Segments that arrive during the scan are ignored, so that a slow scan ends on a streaming replica.
+            while reader.position < wal.start(of: last + 1), reader.next() != nil {}
             return reader.position
         }
         return nil

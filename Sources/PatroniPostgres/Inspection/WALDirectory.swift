@@ -11,10 +11,15 @@ package struct WALDirectory: WALSource, Sendable {
     /// The server's timeline and its ancestors, newest first. Segment files are looked up in this order, because the
     /// first segment of a timeline begins with a copy of its parent's segment.
     private let timelines: [Timeline]
+    private let onRead: @Sendable () -> Void
 
-    package init(_ path: FilePath, timelines: [Timeline]) throws(WALReadError) {
+    /// - Parameter onRead: Called after each read of a segment file.
+    package init(_ path: FilePath, timelines: [Timeline], onRead: @escaping @Sendable () -> Void = {})
+        throws(WALReadError)
+    {
         self.path = path
         self.timelines = timelines
+        self.onRead = onRead
         var problem = WALReadError.invalidSegmentHeader
         let files = ((try? FileReading.entryNames(in: path)) ?? []).filter {
             $0.utf8.count == 24 && OfflineWALArchiver.isSegmentFileName($0)
@@ -22,6 +27,7 @@ package struct WALDirectory: WALSource, Sendable {
         for file in files {
             // Preallocated segments have no valid header.
             let first = (try? FileReading.readRange(of: path.appending(file), from: 0, count: WALFileHeader.size)) ?? []
+            onRead()
             do throws(WALReadError) {
                 header = try WALFileHeader(first)
                 return
@@ -77,6 +83,7 @@ package struct WALDirectory: WALSource, Sendable {
 
     package func bytes(from position: LSN, count: Int) -> [UInt8] {
         guard let file = fileName(of: segment(of: position)) else { return [] }
+        defer { onRead() }
         let offset = Int(position.rawValue % segmentSize)
         return
             (try? FileReading.readRange(

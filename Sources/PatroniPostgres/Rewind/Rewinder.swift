@@ -59,8 +59,10 @@ final class Rewinder {
             return .comparisonFailed("could not determine the PostgreSQL version of the data directory")
         }
         let rewind = Rewind(server: server, binaries: instance.binaries, logger: log, time: time)
-        guard let (position, isStopped) = await findEndOfWAL(rewind) else {
-            return .comparisonFailed("could not determine the end of the local WAL after a PostgreSQL crash")
+        let position: LocalWALEnd
+        let isStopped: Bool
+        do throws(JobFailure) { (position, isStopped) = try await findEndOfWAL(rewind) } catch {
+            return .comparisonFailed("could not determine the end of the local WAL: \(error)")
         }
         switch await rewind.checkDivergence(
             position, isStopped: isStopped, against: leader, by: time.now + .seconds(10))
@@ -87,27 +89,34 @@ final class Rewinder {
 
     /// Returns the end of the local WAL, and whether the server is stopped. If the server has crashed, crash recovery
     /// runs first, because only recovery finds the end of the WAL (HA-077, HA-235).
-    private func findEndOfWAL(_ rewind: Rewind) async -> (LocalWALEnd, isStopped: Bool)? {
+    private func findEndOfWAL(_ rewind: Rewind) async throws(JobFailure) -> (LocalWALEnd, isStopped: Bool) {
         if let running = try? await connections.statusInspector.queryRunningServer(by: time.now + .seconds(2)) {
-            return LocalWALEnd(running).map { ($0, isStopped: false) }
-        }
-        // The control file of such a replica can be behind the WAL that it has replayed.
-        if let postmaster = tracker.runningPostmaster {
-            let deadline = time.now + .seconds(5)
-            if let waiting = await snapshotWait.observe(postmaster, by: deadline), let timeline = waiting.timeline {
-                return (.standby(timeline, replayed: waiting.position), isStopped: false)
+            guard let position = LocalWALEnd(running) else {
+                throw JobFailure("PostgreSQL is not a replica with a known timeline")
             }
-            guard time.now < deadline else { return nil }
+            return (position, isStopped: false)
         }
-        guard let control = try? await instance.controlDataReader.read(by: time.now + .seconds(2)) else { return nil }
+        // The control file of a replica that is waiting for a snapshot can be behind the WAL that it has replayed.
+        if let postmaster = tracker.runningPostmaster,
+            let waiting = try await snapshotWait.observe(postmaster, stallTimeout: .seconds(5)),
+            let timeline = waiting.timeline
+        {
+            return (.standby(timeline, replayed: waiting.position), isStopped: false)
+        }
+        guard let control = try? await instance.controlDataReader.read(by: time.now + .seconds(2)) else {
+            throw JobFailure("could not read the control file")
+        }
         if let position = LocalWALEnd(control) { return (position, isStopped: !tracker.isRunning) }
-        guard await tracker.terminateOrphans(), control.allowsRewind, !tracker.isRunning else { return nil }
+        guard await tracker.terminateOrphans(), control.allowsRewind, !tracker.isRunning else {
+            throw JobFailure("PostgreSQL has not been shut down cleanly")
+        }
         do throws(JobFailure) { try await preparer.correctPermissions() } catch { log.error("\(error)") }
         await preparer.removeEmptyLockFiles()
         log.info("doing crash recovery in a single user mode")
         if let problem = await rewind.recoverInSingleUserMode() { log.error("\(problem)") }
         let recovered = try? await instance.controlDataReader.read(by: time.now + .seconds(2))
-        return recovered.flatMap { LocalWALEnd($0) }.map { ($0, isStopped: true) }
+        guard let recovered, let position = LocalWALEnd(recovered) else { throw JobFailure("crash recovery failed") }
+        return (position, isStopped: true)
     }
 
     /// If the replica is blocked waiting for the rest of an incomplete WAL record (``TornRecord``), stops the replica
