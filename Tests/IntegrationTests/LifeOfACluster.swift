@@ -260,5 +260,5 @@ extension IntegrationTests {
 }
 
 extension SharedCluster: CustomTestStringConvertible {
-    nonisolated var testDescription: String { store.rawValue }
+    var testDescription: String { store.rawValue }
 }

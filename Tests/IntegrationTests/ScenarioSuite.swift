@@ -5,30 +5,24 @@ import Testing
 @Suite("Integration", .serialized, .timeLimit(.minutes(20))) enum IntegrationTests {}
 
 /// A cluster that scenarios share. Each receives it healthy, and fails if the cluster does not become healthy again.
-actor SharedCluster {
+struct SharedCluster: Sendable {
     static let etcd = SharedCluster(.etcd3)
     static let embedded = SharedCluster(.embedded)
 
-    nonisolated let store: StoreKind
-    private var idle: TestCluster?
+    let store: StoreKind
+    private let fixture: ReusableFixture<TestCluster>
 
-    private init(_ store: StoreKind) { self.store = store }
-
-    private func take() async throws -> TestCluster {
-        defer { idle = nil }
-        if let idle { return idle }
-        return try await TestCluster.start(store)
+    private init(_ store: StoreKind) {
+        self.store = store
+        fixture = ReusableFixture { try await TestCluster.start(store) }
     }
 
-    private func keep(_ cluster: TestCluster) { idle = cluster }
-
-    nonisolated func run(_ body: (TestCluster) async throws -> Void) async throws {
-        let cluster = try await take()
-        try await cluster.runOrRelease { _ in
-            try await cluster.becomeHealthy()
-            try await body(cluster)
-            try await cluster.becomeHealthy()
+    func run(_ body: (TestCluster) async throws -> Void) async throws {
+        try await fixture.use { cluster in
+            try await cluster.runOrRelease { _ in
+                try await body(cluster)
+                try await cluster.becomeHealthy()
+            }
         }
-        await keep(cluster)
     }
 }

@@ -10,7 +10,7 @@ extension IntegrationTests {
     @Suite("Edges: headlines of real clusters", .serialized, .edge) struct EdgeHeadlines {
         @Test(arguments: RealSituation.chosen)
         func `top, ready, why, the page and a client agree`(_ situation: RealSituation) async throws {
-            try await Stages.shared.play(situation)
+            try await SharedStage.play(situation)
         }
 
         @Test func `a standby cluster's headlines`() async throws {

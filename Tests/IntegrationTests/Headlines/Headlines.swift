@@ -3,25 +3,16 @@
 import Testing
 
 /// The cluster that the situations share. A situation fails if the cluster does not recover from it.
-actor Stages {
-    static let shared = Stages()
-    private var idle: Stage?
+enum SharedStage {
+    private static let fixture = ReusableFixture { try await Stage.make() }
 
-    private func take() async throws -> Stage {
-        defer { idle = nil }
-        if let idle { return idle }
-        return try await Stage.make()
-    }
-
-    private func keep(_ stage: Stage) { idle = stage }
-
-    nonisolated func play(_ situation: RealSituation) async throws {
-        let stage = try await take()
-        try await stage.cluster.runOrRelease { _ in
-            try await stage.play(situation)
-            try await stage.tidyUp()
+    static func play(_ situation: RealSituation) async throws {
+        try await fixture.use { stage in
+            try await stage.cluster.runOrRelease { _ in
+                try await stage.play(situation)
+                try await stage.tidyUp()
+            }
         }
-        await keep(stage)
     }
 }
 
@@ -38,7 +29,7 @@ extension IntegrationTests {
 
         @Test(arguments: RealSituation.quick)
         func `top, ready, why, the page and a client agree`(_ situation: RealSituation) async throws {
-            try await Stages.shared.play(situation)
+            try await SharedStage.play(situation)
         }
     }
 }
