@@ -16,7 +16,9 @@ protocol ChangeCommand: ControlCommand {
 }
 
 extension ChangeCommand {
-    func execute(_ session: ControlSession) async throws(ControlError) {
+    func execute(_ session: ControlSession) async throws(ControlError) { try await planAndApply(session) }
+
+    func planAndApply(_ session: ControlSession) async throws(ControlError) {
         guard var change = try await plan(session) else { return }
         for member in change.recipients {
             var step = try await change.firstStep(for: member, session)

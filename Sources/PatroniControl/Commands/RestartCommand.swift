@@ -49,12 +49,15 @@ struct RestartCommand: ChangeCommand {
         }
     }
 
+    /// A rolling restart is a cluster operation, which has its own plan and executor.
+    func execute(_ session: ControlSession) async throws(ControlError) {
+        guard rolling else { return try await planAndApply(session) }
+        let view = try await session.readCluster(scope: clusterName, group: group.number)
+        try await rollingRestart(of: view).run(session, skipsPrompt: force.isForced)
+    }
+
     func plan(_ session: ControlSession) async throws(ControlError) -> (any ClusterChange)? {
         let view = try await session.readCluster(scope: clusterName, group: group.number)
-        if rolling {
-            try await rollingRestart(of: view).run(session, skipsPrompt: force.isForced)
-            return nil
-        }
         let dialogue = Dialogue(session, force)
         var targets = try dialogue.members(of: view, named: memberNames, role: role)
         let schedule = try await dialogue.schedule(from: scheduled) {
