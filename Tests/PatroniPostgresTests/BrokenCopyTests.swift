@@ -100,6 +100,7 @@ private func layOut(_ entries: [String]) throws -> String {
             "data/PG_VERSION", "data/pg_tblspc/1 -> space", "data/pg_wal -> ../wal", "space/PG_14_1/1",
             "space/PG_15_1/1",
             "space/mine", "wal/000000010000000000000001", "wal/00000002.history", "wal/archive_status/", "wal/notes",
+            "wal/pgsql_tmp.reserve",
         ])
         let outcome = try await DataDirectoryRemoval.remove(FilePath("\(root)/data"))
         #expect(outcome.warnings.count == 2, "\(outcome)")

@@ -43,13 +43,14 @@ package struct ExternalDirectory: Sendable, Hashable {
         }
     }
 
-    /// Returns whether a cluster of the given major version creates a file called `name` in this directory. If
-    /// `version` is nil, files of any version match.
+    /// Returns whether a cluster of the given major version, or its agent, creates a file called `name` in this
+    /// directory. If `version` is nil, files of any version match.
     package func isClusterFile(_ name: String, version: Int?) -> Bool {
         switch kind {
         case .tablespace: return name.hasPrefix(version.map { "PG_\($0)_" } ?? "PG_")
         case .wal:
             if ["archive_status", "summaries", "RECOVERYXLOG", "RECOVERYHISTORY"].contains(name) { return true }
+            if name == WALReserve.fileName { return true }
             // The names of WAL segments and history files start with the timeline ID.
             let number = name.prefix { $0.isHexDigit }
             return name.hasPrefix("xlogtemp.") || number.count == 24 || number.count == 8 && name.contains(".history")

@@ -10,7 +10,9 @@ struct WALReserve: Sendable {
     let size: Int64
 
     /// Backups skip the contents of `pg_wal`, and pg_rewind does not copy a file with this prefix.
-    var path: FilePath { walDirectory.appending("pgsql_tmp.reserve") }
+    static let fileName = "pgsql_tmp.reserve"
+
+    var path: FilePath { walDirectory.appending(Self.fileName) }
 
     private var currentSize: Int64 {
         var info = stat()
