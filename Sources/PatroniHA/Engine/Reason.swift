@@ -159,6 +159,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case memberNameIsTaken
     case writingInitializeKey
     case registeringNewDatabase
+    case clearingKeyOfPrimaryCluster
     case upgrading(to: Int)
     /// This member's data predates the last major upgrade.
     case dataPredatesMajorUpgrade
@@ -227,6 +228,7 @@ package enum Reason: Sendable, Hashable, Codable {
             "notHealthiestWhilePaused", backingOffAfterFailedPromotion =
             "backingOff", healthiestInLeaderRace = "healthiest", lostRace, formerLeaderRunsWithoutAgent, planUnreadable
         case peerHasLessToReplay, formerLeaderIsRecovering, registeringNewDatabase, confirmingFormerLeaderIsDown
+        case clearingKeyOfPrimaryCluster
         case lockAcquisitionOutcomeUnknown = "raceUndecided", yieldingToCandidate = "yieldingTo", notSynchronous,
             raceBackoff, notInFailsafeMap, mayHaveFailsafePromise =
             "mayHavePromised", boundByFailsafePromise = "promisedToWait"

@@ -86,6 +86,10 @@ final class ActionExecutor {
             return .dcsWriteOutcome(action, await dcs.writeInitialize(identifier, by: lease.dcsRequestDeadline()))
         case .registerNewDatabase(let identifier):
             return .dcsWriteOutcome(action, await registerNewDatabase(identifier))
+        case .clearSyncKey:
+            let version = cluster.current?.sync.version
+            return .dcsWriteOutcome(action, await syncReplication.writeSyncKey(.none, ifVersion: version))
+        case .clearTimelineHistory: return .dcsWriteOutcome(action, await clearTimelineHistory())
         case .removeInitializeKey:
             let outcome = await dcs.cancelInitialize(by: lease.dcsRequestDeadline())
             await bootstrapper.setAsideFailedBootstrap()
@@ -123,7 +127,7 @@ final class ActionExecutor {
         switch action {
         case .removeInitializeKey: .critical
         case .reclaimLockAfterDCSRestore, .sealAgainstLeader, .cancelJob, .registerNewDatabase: .warning
-        case .disconnectUpstream, .releaseLeaderLock: .info
+        case .disconnectUpstream, .releaseLeaderLock, .clearSyncKey, .clearTimelineHistory: .info
         case .clearFailoverRequest: reason == .failoverRequestFulfilled ? nil : .warning
         // Every demotion is a warning, so that log-based alerts detect it.
         case .startJob(let job): job.isDemotion || reason.isWarning ? .warning : .info
@@ -165,6 +169,18 @@ final class ActionExecutor {
             guard outcome.isWritten else { return outcome }
         }
         return await dcs.writeInitialize(identifier, by: deadline)
+    }
+
+    /// The newest timeline ID stays reserved, so that it is not reused and no member detects a rollback of the DCS.
+    private func clearTimelineHistory() async -> WriteOutcome {
+        guard let state = cluster.current else { return .conflict }
+        let deadline = lease.dcsRequestDeadline()
+        if state.newestReservedTimeline != state.newestTimeline {
+            let outcome = await dcs.claimTimeline(
+                state.newestTimeline, after: state.newestReservedTimeline, by: deadline)
+            guard outcome.isWritten else { return outcome }
+        }
+        return await dcs.writeHistory(TimelineHistory(rows: []), over: state.history, by: deadline)
     }
 
     /// Repairs the DCS after it has lost changes. Restores the reserved timeline ID and empties the standby list in

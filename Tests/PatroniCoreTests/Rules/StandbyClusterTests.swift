@@ -57,6 +57,16 @@ extension RuleState {
             "the standby leader streams from the remote", .standbyLeader, memory: leads,
             fires: "standby-leader/streams", then: .settles(.standbyLeading)),
         Row(
+            "the standby leader empties the /sync key of a drill",
+            .standbyLeader.cluster { $0.sync = SyncState(leader: "alpha", standbys: ["beta"]) }, memory: leads,
+            fires: "standby-leader/outdated-sync", doing: [.clearSyncKey], then: .settles(.standbyLeading)),
+        Row(
+            "a rewound standby leader empties the history of a drill", .standbyLeader.history(2), memory: leads,
+            fires: "standby-leader/abandoned-history", doing: [.clearTimelineHistory], then: .settles(.standbyLeading)),
+        Row(
+            "the history is kept after a site switchover", .standbyLeader.server(.standby(timeline: 3)).history(2),
+            memory: leads, fires: "standby-leader/streams", then: .settles(.standbyLeading)),
+        Row(
             "the remote says why it sends nothing", silent.with { $0.streamingObstacle = .recoverable("no slot") },
             memory: led(.none), fires: "standby-leader/not-streaming",
             then: .settles(.standbyLeadingNotStreaming(.recoverable("no slot")))),
@@ -113,7 +123,7 @@ extension RuleState {
             fires: "standby-leader/no-action", then: .settles(.standbyLeading)),
         Row(
             "it puts back what the store has lost, but records no history",
-            .standbyLeader.history(4).cluster { $0.configuration = nil }, memory: leads,
+            .standbyLeader.server(.standby(timeline: 5)).history(4).cluster { $0.configuration = nil }, memory: leads,
             fires: "leader-repairs/configuration", doing: [.writeMissingDynamicConfiguration],
             then: .settles(.standbyLeading)),
         Row(

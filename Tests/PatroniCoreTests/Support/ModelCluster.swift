@@ -203,6 +203,8 @@ struct ModelCluster {
         case .clearFailoverRequest: change { $0.failover = nil }
         case .writeInitializeKey(let identifier): store.initialize = .done(identifier)
         case .registerNewDatabase(let identifier): (store.initialize, store.history) = (.done(identifier), nil)
+        case .clearSyncKey: store.sync = .none
+        case .clearTimelineHistory: store.history = nil
         case .removeInitializeKey: store.initialize = .absent
         case .writeMissingDynamicConfiguration:
             store.configuration = StoredConfiguration(values: ["ttl": 30], version: KeyVersion(1))
