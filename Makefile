@@ -13,7 +13,7 @@ STATIC = -c release --static-swift-stdlib --scratch-path .build-release -Xlinker
 
 include Tests/tiers.mk
 
-.PHONY: test-all test-extended test-servers help charts image build build-tests release release-check package dist dist-arm64 test-dist test-package test-machines test test-lab test-soak test-restores soak unit tidy only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate simulate-regressions simulate-modes unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
+.PHONY: test-all test-extended test-servers help charts image build build-tests release release-check package dist dist-arm64 test-dist test-package test-machines test test-lab test-soak test-restores soak soak-compare unit tidy only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate simulate-regressions simulate-modes unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-22s%s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -75,7 +75,7 @@ build-tests: ## debug build of everything
 	@scripts/kept-build --save
 
 # All test processes and the soak test share one installation of Patroni.
-test test-extended test-servers integration only soak: export PATRONI_TEST_VENV ?= /var/tmp/python-patroni
+test test-extended test-servers integration only soak soak-compare: export PATRONI_TEST_VENV ?= /var/tmp/python-patroni
 
 test-servers:
 	@scripts/install-consul
@@ -112,6 +112,11 @@ test-restores: install-dependencies build ## random restores with Debian's oldes
 soak: install-dependencies release ## real clusters under random, overlapping faults (root; SOAK='--hours 3', OLD=DIR; docs/dev/soak.md)
 	@scripts/python-patroni $(PATRONI_TEST_VENV)
 	scripts/soak run --build dist --patroni $(PATRONI_TEST_VENV)/bin $(if $(OLD),--previous $(OLD)) $(SOAK) \
+	    --newest-postgres "$$(scripts/install-postgres 18 $${FOLDER:-/var/tmp/postgres-versions}/18)"
+
+soak-compare: install-dependencies release ## the same soak plans on dist/ and on Patroni; fails where dist/ is worse (root; SOAK='--seeds 1-40')
+	@scripts/python-patroni $(PATRONI_TEST_VENV)
+	scripts/soak compare --build dist --patroni $(PATRONI_TEST_VENV)/bin $(SOAK) \
 	    --newest-postgres "$$(scripts/install-postgres 18 $${FOLDER:-/var/tmp/postgres-versions}/18)"
 
 SIMULATOR = .build/debug/patroni-simulator

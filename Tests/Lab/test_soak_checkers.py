@@ -9,7 +9,20 @@ from soak.checkers import Availability, Fallbacks, Period, SplitBrain
 from soak.checkers.durability import excuse_for_loss
 from soak.cli import _exit_status
 from soak.cluster_setup import MemberSetup, Setup
-from soak.history import BASE_BACKUP, DELTA_RESTORE, LOCAL_ROWS, MISSING_WAL, REWIND, ROWS, Event, History, Span, Term, Write
+from soak.history import (
+    BASE_BACKUP,
+    DELTA_RESTORE,
+    DUPLICATE_TIMELINE,
+    LOCAL_ROWS,
+    MISSING_WAL,
+    REWIND,
+    ROWS,
+    Event,
+    History,
+    Span,
+    Term,
+    Write,
+)
 from soak.outcome import Outcome
 from soak.recovery import Problem, Recovery
 from soak.system import System
@@ -185,6 +198,10 @@ class FallbackTests(unittest.TestCase):
     def test_only_a_bulk_write_explains_missing_wal(self):
         self.assertTrue(self.fails(MISSING_WAL, span('kill-node', 1, 10, 'c')))
         self.assertFalse(self.fails(MISSING_WAL, span('kill-node', 1, 10, 'c'), span('bulk-write', 2, 4, 'a')))
+
+    def test_a_duplicate_timeline_id_excuses_only_the_members_of_a_drill(self):
+        self.assertFalse(self.fails(DUPLICATE_TIMELINE, span('standby-drill', 1, 22, 'c, d')))
+        self.assertTrue(self.fails(DUPLICATE_TIMELINE, span('standby-drill', 1, 22, 'd, e')))
 
     def test_a_base_backup_does_not_hide_a_broken_delta_restore(self):
         self.assertTrue(self.fails(DELTA_RESTORE, span('reinit', 19, 30, 'c')))

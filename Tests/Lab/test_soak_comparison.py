@@ -9,11 +9,11 @@ from lab import ROOT
 from soak.cluster_setup import PATRONI, TESTED, Setup
 from soak.comparison import Comparison
 from soak.differences import find_differences
-from soak.history import ROWS, Event, Finding, History, Term, Write
+from soak.history import ROWS, SEALED_FAILOVER, Event, Finding, History, Term, Write
 from soak.outcome import EpisodeFigures, Outcome
 from soak.plan import Plan
 from soak.programs import Programs
-from soak.safeguards import SAFEGUARDS, downtime_by_safeguard
+from soak.safeguards import SAFEGUARDS, SEALED_LOSS, STRICT_PLACEHOLDER, downtime_by_safeguard, wildcard_seconds
 
 
 def outcome(*kinds, downtime=0, safeguards=None):
@@ -51,9 +51,25 @@ class DifferenceTests(unittest.TestCase):
         seconds = downtime_by_safeguard(History(writes, messages=messages), 0, 100, Setup((), {'ttl': 30}))
         self.assertEqual(seconds, {'keep-lock': 30, 'foreign-lock': 20})
 
+    def test_a_sealed_failover_explains_only_its_own_loss(self):
+        tested = outcome('lost-local-commits', 'lost-local-commits')
+        tested.findings[0].excuse = SEALED_LOSS
+        self.assertEqual(unexplained(tested, outcome()), ['lost local commits'])
+        tested.findings[1].excuse = SEALED_LOSS
+        self.assertEqual(unexplained(tested, outcome()), [])
+
+    def test_the_wildcard_explains_only_the_time_in_which_it_confirmed_commits(self):
+        writes = [Write(ROWS, 0, time, time, Term('a', 1, ''), '*' if time <= 20 else 'b') for time in range(60)]
+        patroni = outcome()
+        patroni.episodes[0].wildcard_seconds = wildcard_seconds(History(writes), 0, 60)
+        self.assertEqual(unexplained(outcome(downtime=25), patroni), [])
+        self.assertEqual(unexplained(outcome(downtime=35), patroni), ['downtime'])
+
     def test_every_safeguard_has_a_row_in_the_table(self):
         table = (ROOT / 'docs/dev/safeguards.md').read_text()
-        self.assertEqual([name for name in SAFEGUARDS if f'\n| **{name}**' not in table], [])
+        self.assertEqual(
+            [name for name in [*SAFEGUARDS, SEALED_FAILOVER, STRICT_PLACEHOLDER] if f'\n| **{name}**' not in table], []
+        )
 
 
 class RepetitionTests(unittest.TestCase):

@@ -11,7 +11,9 @@ from soak.outcome import Outcome
 # One seed for each replication mode.
 SEEDS, EPISODES = '1007,1021,1023', 4
 # An asynchronous cluster.
-UNFENCED_SEED = 1015
+UNFENCED_SEED = 36
+# The first setup has a synchronous standby cluster. The second has a WAL reserve in a separate WAL directory.
+REGRESSIONS = {11: 'standby-drill', 9: 'reinit'}
 RESTORES = ['--seed', '1', '--rounds', '3']
 
 
@@ -39,3 +41,9 @@ class ClusterTests(unittest.TestCase):
         self.assertIn(
             'split-brain', [finding.kind for finding in Outcome.load(results / str(UNFENCED_SEED)).failures], self_check
         )
+
+    def test_a_drill_and_a_reinit_work_twice(self):
+        runs = [self.start('--seeds', seed, '--episodes', 2, '--only', action)[1] for seed, action in REGRESSIONS.items()]
+        for run in runs:
+            report = run.communicate()[0]
+            self.assertEqual(run.returncode, 0, report)

@@ -37,7 +37,8 @@ def _prepare(options: argparse.Namespace) -> tuple[Programs, Path]:
     check_requirements()
     programs = Programs.from_options(options)
     output = options.output.resolve() if options.output else Path(tempfile.mkdtemp(prefix='soak-results.'))
-    if not getattr(options, 'in_this_process', False) and output.exists() and any(output.iterdir()):
+    is_reused = getattr(options, 'in_this_process', False) or getattr(options, 'resume', False)
+    if not is_reused and output.exists() and any(output.iterdir()):
         raise Failed(f'the directory "{output}" is not empty')
     print(f'Results: {output}', flush=True)
     return programs, output
@@ -242,6 +243,9 @@ def _parser() -> argparse.ArgumentParser:
         '--hours', type=_hours, default=1, help='without --seeds, start no run after this many cluster hours (default: 1)'
     )
     compare = command('compare', _compare, 'run the same plans on the build and on Patroni, and fail where the build is worse')
+    compare.add_argument(
+        '--resume', action='store_true', help='keep the finished runs in --output, which must be of these builds'
+    )
     for one in (run, compare):
         one.add_argument('--seeds', type=_seeds, help='such as 1-20,33 (default: random seeds)')
         one.add_argument('--dcs', choices=DCS_TYPES, default='etcd3', help='the DCS (default: etcd3)')

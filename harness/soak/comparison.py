@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+import shutil
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
+
+from lab import Failed
 
 from . import tables
 from .campaign import describe, run_plans
@@ -31,6 +34,14 @@ def plan_for_repetition(plan: Plan, difference: Difference) -> Plan:
     return replace(plan, episodes=[*kept, last])
 
 
+def _has_finished(directory: Path, plan: Plan) -> bool:
+    """Whether an earlier command has left a result for this plan. Only a failed recovery or an interruption ends a run early."""
+    if not (directory / 'outcome.json').exists() or Plan.load(directory / 'plan.json') != plan:
+        return False
+    outcome = Outcome.load(directory)
+    return not outcome.errors and (not outcome.has_stopped_early or any(one.kind == 'no-recovery' for one in outcome.findings))
+
+
 class Comparison:
     """`binding_outcomes` are the runs that must pass: those of the build under test, and any with an error of the harness."""
 
@@ -38,10 +49,15 @@ class Comparison:
         self._products = {name: replace(programs, directories={TESTED: programs.directories[name]}) for name in (TESTED, PATRONI)}
         self._output, self._jobs = output, jobs
         self.binding_outcomes: list[Outcome] = []
+        self._not_compared: list[str] = []
 
     def run(self, plans: Sequence[Plan]) -> list[Difference]:
         by_seed = {str(plan.seed): plan for plan in plans}
-        found = [difference for pair in self._run_pairs(by_seed, self._output).values() for difference in find_differences(*pair)]
+        pairs = self._run_pairs(by_seed, self._output)
+        self._not_compared = [seed for seed, (_, patroni) in pairs.items() if not patroni.episodes]
+        if len(self._not_compared) == len(plans):
+            raise Failed(f'Patroni did not complete any episode: see "{self._output / PATRONI}"')
+        found = [difference for pair in pairs.values() for difference in find_differences(*pair)]
         settled = [difference for difference in found if difference.explanation]
         doubtful = [difference for difference in found if not difference.explanation]
         for number in range(1, REPETITIONS + 1):
@@ -61,15 +77,21 @@ class Comparison:
     def _run_pairs(self, plans: Mapping[str, Plan], output: Path) -> dict[str, tuple[Outcome, Outcome]]:
         """The two runs of a plan start one after the other, so that the load of the host is similar for both."""
         runs = [(output / product / name, plan, one) for name, plan in plans.items() for product, one in self._products.items()]
-        with contextlib.closing(run_plans(runs, self._jobs, keeps_logs=True)) as results:
+        pending = [run for run in runs if not _has_finished(run[0], run[1])]
+        for directory, _, _ in pending:
+            shutil.rmtree(directory, ignore_errors=True)
+        with contextlib.closing(run_plans(pending, self._jobs, keeps_logs=True)) as results:
             for directory, outcome in results:
                 if directory.parent.name == TESTED or outcome.errors:
-                    self.binding_outcomes.append(outcome)
                     print(describe(directory, outcome, self._products[directory.parent.name]), flush=True)
-        return {name: (Outcome.load(output / TESTED / name), Outcome.load(output / PATRONI / name)) for name in plans}
+        pairs = {name: (Outcome.load(output / TESTED / name), Outcome.load(output / PATRONI / name)) for name in plans}
+        for tested, patroni in pairs.values():
+            self.binding_outcomes += [tested, patroni] if patroni.errors else [tested]
+        return pairs
 
     def report(self, differences: Sequence[Difference]) -> str:
         """The table covers the first run of each plan."""
         table = tables.comparison({product: Outcome.load_all(self._output / product) for product in self._products})
         lines = '\n'.join(f'- {difference}' for difference in differences) or 'The build was not worse in any episode.'
+        lines += ''.join(f'\n- Seed {seed}: not compared, because Patroni completed no episode' for seed in self._not_compared)
         return f'{tables.summary(self.binding_outcomes)}\n\n{table}\n\n{lines}'

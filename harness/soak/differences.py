@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from .history import SEALED_FAILOVER
 from .outcome import Outcome
+from .safeguards import SEALED_LOSS, STRICT_PLACEHOLDER
 
 SPLIT_BRAIN, LOSS, LOCAL_LOSS, OPERATOR, DOWNTIME = 'split-brain', 'lost commits', 'lost local commits', 'operator', 'downtime'
 # The findings that count as each kind of difference, whether or not the manual allows them.
@@ -54,10 +56,16 @@ def find_differences(tested: Outcome, patroni: Outcome) -> Iterator[Difference]:
     for episode, (figures, reference) in enumerate(zip(tested.episodes, patroni.episodes), 1):
         for kind, names in FINDINGS.items():
             if (count := _count(tested, episode, *names)) and not _count(patroni, episode, *names):
-                yield Difference(tested.seed, episode, kind, f'{count} against none', _harm(tested, patroni, episode, kind))
+                explanation = _harm(tested, patroni, episode, kind)
+                if all(one.excuse == SEALED_LOSS for one in tested.findings if one.episode == episode and one.kind in names):
+                    explanation = explanation or f'safeguard {SEALED_FAILOVER}'
+                yield Difference(tested.seed, episode, kind, f'{count} against none', explanation)
         if _is_clearly_longer(figures.downtime, reference.downtime):
             explanation = _harm(tested, patroni, episode, DOWNTIME)
-            if not _is_clearly_longer(figures.downtime - sum(figures.safeguards.values()), reference.downtime):
-                explanation = explanation or f'safeguard {", ".join(figures.safeguards)}'
+            safeguards = figures.safeguards | (
+                {STRICT_PLACEHOLDER: reference.wildcard_seconds} if reference.wildcard_seconds else {}
+            )
+            if not _is_clearly_longer(figures.downtime - sum(safeguards.values()), reference.downtime):
+                explanation = explanation or f'safeguard {", ".join(safeguards)}'
             detail = f'{figures.downtime:.0f} s against {reference.downtime:.0f} s'
             yield Difference(tested.seed, episode, DOWNTIME, detail, explanation)

@@ -7,7 +7,18 @@ from collections.abc import Sequence
 
 from lab.monitor import SUSPICIOUS
 
-from .history import BASE_BACKUP, DELTA_RESTORE, MISSING_WAL, PROMOTION, REWIND, Event, Finding, History
+from .history import (
+    BASE_BACKUP,
+    DELTA_RESTORE,
+    DUPLICATE_TIMELINE,
+    MISSING_WAL,
+    PROMOTION,
+    REWIND,
+    SEALED_FAILOVER,
+    Event,
+    Finding,
+    History,
+)
 from .node import Node
 from .safeguards import SAFEGUARDS
 
@@ -33,6 +44,7 @@ EVENTS = {
 }
 MESSAGES = {
     MISSING_WAL: re.compile(r'has already been removed|could not find previous WAL record'),
+    SEALED_FAILOVER: re.compile('promoted self to leader in a sealed failover'),
     **{name: re.compile(safeguard.pattern) for name, safeguard in SAFEGUARDS.items()},
 }
 
@@ -44,6 +56,7 @@ class LogFollower(threading.Thread):
         super().__init__(daemon=True)
         self._nodes, self._history, self._stopping = nodes, history, threading.Event()
         self.longest_delay = 0.0
+        self._timeline_creators: dict[str, Node] = {}
 
     def run(self) -> None:
         with contextlib.ExitStack() as stack:
@@ -64,6 +77,10 @@ class LogFollower(threading.Thread):
         self._history.messages.extend(
             [Event(self._history.now, node.name, name) for name, pattern in MESSAGES.items() if pattern.search(line)]
         )
+        if found := re.search(r'selected new timeline ID: (\d+)', line):
+            creator, self._timeline_creators[found[1]] = self._timeline_creators.get(found[1], node), node
+            if creator is not node:
+                self._history.messages.append(Event(self._history.now, node.name, DUPLICATE_TIMELINE))
         if node.is_tested and SUSPICIOUS.search(line):
             self._history.findings.append(Finding('internal-error', self._history.now, f'{node.name} logged: {line[:200]}'))
 

@@ -61,9 +61,11 @@ class Node(Host):
         # A tablespace has the same path on every node, and the other nodes' disks are hidden.
         self._binds = [
             (self.disk.path / 'mnt', sandbox.dir / 'mnt'),
-            (self.dir / 'boot_id', Path('/proc/sys/kernel/random/boot_id')),
             *((sandbox.dir / 'empty', other) for other in others),
         ]
+        # The members of an embedded DCS share one host.
+        if setup.dcs != 'embedded':
+            self._binds.append((self.dir / 'boot_id', Path('/proc/sys/kernel/random/boot_id')))
         self.held = {name: SharedCondition(flag.touch, flag.unlink) for name in HOLDABLE for flag in [self.dir / f'hold-{name}']}
 
     @property

@@ -23,6 +23,7 @@ class EpisodeFigures:
     downtime: float
     commits: int
     safeguards: dict[str, float] = field(default_factory=dict)
+    wildcard_seconds: float = 0
 
 
 @dataclass

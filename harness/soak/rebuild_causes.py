@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from .history import MISSING_WAL, REWIND, Event, History, Span
+from .history import DUPLICATE_TIMELINE, MISSING_WAL, REWIND, Event, History, Span
 from .tolerance import DCS_FAULTS, HANDOVERS, is_harmless
 
 # A rewind or a restore of a small database takes at most this many seconds, unless a step delays it.
@@ -30,6 +30,13 @@ def excuse_for_rebuild(member: str, moment: float, history: History, spans: Sequ
     events = [event for event in history.events_between(start, moment, REWIND, MISSING_WAL) if event.member == member]
     if any(event.name == REWIND and was_interrupted(event, moment, history, spans) for event in events):
         return 'its rewind was interrupted'
+    for duplicate in history.events_between(start, moment, DUPLICATE_TIMELINE):
+        if any(span.action == 'standby-drill' and span.affects(member) for span in spans):
+            return 'both clusters chose the same timeline ID during a drill'
+        restores = [span for span in spans if span.action == 'restore-dcs' and span.start < duplicate.time]
+        absences = [span for span in spans if span.affects(member) and not is_harmless(span)]
+        if any(span.overlaps(restore.start, duplicate.time) for span in absences for restore in restores):
+            return 'the DCS lost the ID of its timeline while it was down'
     bulk = [span.start for span in spans if span.action in ('bulk-write', 'lose-wal')]
     if any(event.name == MISSING_WAL and time < event.time for event in events for time in bulk):
         return 'PostgreSQL removed the WAL that it needs after a bulk write'

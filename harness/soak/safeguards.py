@@ -1,11 +1,16 @@
-"""The rows of docs/dev/safeguards.md that can explain why writes stop for longer than with Patroni."""
+"""The rows of docs/dev/safeguards.md that can explain a difference from Patroni."""
 
 import math
 from collections.abc import Callable
+from itertools import pairwise
 from typing import NamedTuple
 
 from .cluster_setup import Setup
-from .history import History
+from .history import MINIMUM_GAP, ROWS, History
+
+STRICT_PLACEHOLDER = 'strict-placeholder'
+# The excuse of a loss that the row sealed-failover explains.
+SEALED_LOSS = 'an asynchronous commit before a sealed failover'
 
 
 class Safeguard(NamedTuple):
@@ -45,3 +50,9 @@ def downtime_by_safeguard(history: History, start: float, end: float, setup: Set
             if (last := min(until, first + SAFEGUARDS[name].limit(setup))) > since:
                 seconds[name], since = seconds.get(name, 0) + last - max(first, since), last
     return seconds
+
+
+def wildcard_seconds(history: History, start: float, end: float) -> float:
+    """Return the time during which any replication client could confirm commits, which strict-placeholder prevents."""
+    times = sorted(write.acknowledged for write in history.writes_between(start, end, ROWS) if '*' in (write.standby_names or ''))
+    return sum(after - before for before, after in pairwise(times) if after - before <= MINIMUM_GAP)

@@ -85,6 +85,8 @@ def comparison(campaigns: Mapping[str, Sequence[Outcome]]) -> str:
             for span in runs[seed].spans
         )
     ]
+    # A cluster that has recovered stays available, so the longest run of each episode is the period for all campaigns.
+    seconds = sum(max(runs[seed].episodes[number - 1].seconds for runs in usable) for seed, number in episodes)
     columns = []
     for runs in usable:
         figures = [runs[seed].episodes[number - 1] for seed, number in episodes]
@@ -112,7 +114,7 @@ def comparison(campaigns: Mapping[str, Sequence[Outcome]]) -> str:
                     len({(seed, finding.episode) for seed, finding in findings if finding.kind in kinds})
                     for kinds in (('no-recovery',), ('consumer-stopped',), ('consumer-gap',))
                 ),
-                f'{1 - sum(downtimes) / (sum(figure.seconds for figure in figures) or 1):.1%}',
+                f'{1 - sum(downtimes) / (seconds or 1):.1%}',
                 f'{sum(downtimes):,.0f} s',
                 f'{statistics.median(downtimes):.1f} s',
             ]

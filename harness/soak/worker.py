@@ -12,7 +12,7 @@ from .outcome import EpisodeFigures, Outcome
 from .plan import Plan
 from .programs import Programs
 from .run import Run, running
-from .safeguards import downtime_by_safeguard
+from .safeguards import downtime_by_safeguard, wildcard_seconds
 from .timeline import as_svg, as_text
 
 
@@ -53,6 +53,7 @@ def record(run: Run, outcome: Outcome, directory: Path) -> None:
             sum(end - start for start, end in history.gaps(period.start, period.end)),
             len(history.writes_between(period.start, period.end, ROWS)),
             downtime_by_safeguard(history, period.start, period.end, run.cluster.setup),
+            wildcard_seconds(history, period.start, period.end),
         )
         for period in run.periods
     ]

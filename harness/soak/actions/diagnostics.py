@@ -1,16 +1,24 @@
 """Checks that the product's statements about the cluster are true."""
 
 import json
+import math
 import time
 
 from lab.wait import poll
 
 from ..cluster import SCOPE
 from ..history import ROWS
+from ..node import Node
 from .registry import FAULT, OPERATOR, Context, Skipped, action
 
 # A problem must have existed for this many seconds before `why` is required to report it.
 DETECTION_TIME = 15
+
+
+def _is_known(context: Context, node: Node, moment: float) -> bool:
+    """Whether the DCS can have had a trace of the member since `moment`. A restored DCS has none of an agent that is down."""
+    spans = [span for span in context.other_spans if span.affects(node.name) and (span.end or math.inf) > moment]
+    return not any(span.action == 'add-member' or context.episode_includes('restore-dcs') for span in spans)
 
 
 @action(OPERATOR, weight=1.5, is_portable=False)
@@ -33,6 +41,7 @@ def why(context: Context) -> None:
             for node in context.cluster.replicas
             if context.system.workload.received_at.get(node.name, 0) < start - DETECTION_TIME
             and not history.has_event(node.name, 'stopped writing', start - DETECTION_TIME)
+            and _is_known(context, node, start - DETECTION_TIME)
         ]
         if is_reassuring and stale:
             context.system.report('false-reassurance', f'{stale[0].name} received no WAL for {DETECTION_TIME} s', stale[0])

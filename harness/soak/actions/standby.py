@@ -51,6 +51,7 @@ def _demote(context: Context, cluster: Cluster, source: Cluster) -> None:
 def standby_drill(context: Context) -> None:
     """Promote the standby cluster while the primary cluster keeps running, write to it, and demote it again."""
     standby = _standby(context)
+    context.span.target = ', '.join(node.name for node in standby.nodes)
     for node in standby.nodes:
         node.has_clients = False
     if _promote(context, standby):

@@ -5,14 +5,16 @@ from collections import defaultdict
 from lab.wait import poll
 
 from ..cluster_setup import Setup
-from ..history import LOCAL_ROWS, ROWS, Span, Term, Write
+from ..history import LOCAL_ROWS, ROWS, SEALED_FAILOVER, Span, Term, Write
 from ..node import Node
+from ..safeguards import SEALED_LOSS
 from ..system import System
 from ..tolerance import DCS_FAULTS, is_harmless
 from .base import Checker, Period
 
 # In a healthy cluster, a commit reaches every replica within this many seconds.
 REPLICATION_TIME = 5
+ASYNCHRONOUS_LOSS = 'an asynchronous commit before a failure of its primary'
 
 
 def _is_forced(failover: Span, write: Write, survivor: Write, period: Period, timeout: float) -> bool:
@@ -58,7 +60,7 @@ def excuse_for_loss(write: Write, survivor: Write | None, period: Period, setup:
     if not is_replaced:
         failures = [span for span in failures if span.action in ('lose-disk', 'reinit')]
     if failures and (write.table == LOCAL_ROWS or not setup.is_synchronous):
-        return 'an asynchronous commit before a failure of its primary'
+        return ASYNCHRONOUS_LOSS
     restores = [span for span in failures if span.action == 'restore-dcs']
     if any(
         span.affects(write.term.member) and span.overlaps(one.start, one.end + timeout) for span in failures for one in restores
@@ -93,6 +95,8 @@ class Durability(Checker):
                     (later for later in acknowledged[index:] if later.term != write.term and later.id in stored), None
                 )
                 excuse = excuse_for_loss(write, survivor, period, self.setup)
+                if survivor and excuse == ASYNCHRONOUS_LOSS and self._is_sealed(write, survivor):
+                    excuse = SEALED_LOSS
                 groups[write.term, (survivor or write).term.member, write.table, excuse].append(write)
         for (term, successor, table, excuse), writes in groups.items():
             self.system.report(
@@ -105,6 +109,10 @@ class Durability(Checker):
                 count=len(writes),
                 time=writes[0].acknowledged,
             )
+
+    def _is_sealed(self, write: Write, survivor: Write) -> bool:
+        # A log line can be recorded slightly after the commit that follows it.
+        return bool(self.history.events_between(write.sent, survivor.acknowledged + 1, SEALED_FAILOVER))
 
 
 class StrictMode(Checker):

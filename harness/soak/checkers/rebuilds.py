@@ -53,12 +53,13 @@ class RebuiltReplicas(Checker):
             time.sleep(0.1)
 
     def _read(self, rebuild: Event) -> None:
-        node = self.system.node(rebuild.member)
+        node, started = self.system.node(rebuild.member), self.history.now
         while node in self.cluster.nodes and 'noloadbalance' not in node.tags and not node.is_primary:
             if node.request('replica')[0] == 200 and (rows := node.query(f'SELECT coalesce(max(id), 0) FROM {LOCAL_ROWS}')):
                 self._readings.append((rebuild, int(rows[0][0])))
                 return
-            time.sleep(0.1)
+            # A server that has not opened after a few seconds is waiting for another step.
+            time.sleep(0.1 if self.history.now < started + 5 else 1)
 
     def check(self, period: Period) -> None:
         while period.primary and self._readings:
