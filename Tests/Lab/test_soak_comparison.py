@@ -18,7 +18,9 @@ from soak.safeguards import SAFEGUARDS, SEALED_LOSS, STRICT_PLACEHOLDER, downtim
 
 def outcome(*kinds, downtime=0, safeguards=None):
     findings = [Finding(kind, 1, '', excuse='allowed', episode=1) for kind in kinds]
-    return Outcome(1, '', episodes=[EpisodeFigures(100, downtime, 10, safeguards or {})], findings=findings)
+    return Outcome(
+        1, '', episodes=[] if downtime is None else [EpisodeFigures(100, downtime, 10, safeguards or {})], findings=findings
+    )
 
 
 def unexplained(tested, patroni):
@@ -84,3 +86,6 @@ class RepetitionTests(unittest.TestCase):
         self.assertTrue(self.is_reported(50, 50))
         self.assertTrue(self.is_reported(50, 0, 50))
         self.assertFalse(self.is_reported(50, 0, 0))
+
+    def test_an_incomplete_repetition_does_not_clear_a_difference(self):
+        self.assertTrue(self.is_reported(50, None, None))

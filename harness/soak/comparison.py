@@ -69,7 +69,8 @@ class Comparison:
             for difference, name in names.items():
                 last = len(repeated[name].episodes)
                 again = {(one.episode, one.kind) for one in find_differences(*pairs[name]) if not one.explanation}
-                if (last, difference.kind) in again:
+                # A repetition that has not reached the episode refutes nothing.
+                if (last, difference.kind) in again or any(len(outcome.episodes) < last for outcome in pairs[name]):
                     doubtful.remove(difference)
                     settled.append(difference)
         return sorted(settled + [one._replace(explanation=f'not in {REPETITIONS} repetitions') for one in doubtful])

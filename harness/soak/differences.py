@@ -41,7 +41,7 @@ def _is_clearly_longer(downtime: float, reference: float) -> bool:
 
 
 def _harm(tested: Outcome, patroni: Outcome, episode: int, kind: str) -> str:
-    """Return the harm that only Patroni's run has done, if it outweighs a difference of this kind."""
+    """Return the harm of which Patroni's run has done more, if it outweighs a difference of this kind."""
     harms = {'split-brain': 'had split-brain', 'lost-commits': 'lost commits'}
     if kind in (OPERATOR, DOWNTIME):
         harms['lost-local-commits'] = 'lost local commits'
