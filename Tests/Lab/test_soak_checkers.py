@@ -199,6 +199,12 @@ class FallbackTests(unittest.TestCase):
         self.assertTrue(self.fails(MISSING_WAL, span('kill-node', 1, 10, 'c')))
         self.assertFalse(self.fails(MISSING_WAL, span('kill-node', 1, 10, 'c'), span('bulk-write', 2, 4, 'a')))
 
+    def test_a_leader_that_was_cloned_after_the_failure_explains_missing_wal(self):
+        for cloned, time, expected in (('a', 8, False), ('a', 2, True), ('b', 8, True)):
+            events = [Event(time, cloned, BASE_BACKUP), Event(20, 'c', MISSING_WAL), Event(25, 'c', BASE_BACKUP)]
+            spans = span('reinit', 1, 9, cloned), span('kill-node', 5, 15, 'c')
+            self.assertEqual(fails(Fallbacks, system([write('a', 0)], events=events), *spans), expected)
+
     def test_a_duplicate_timeline_id_excuses_only_the_members_of_a_drill(self):
         self.assertFalse(self.fails(DUPLICATE_TIMELINE, span('standby-drill', 1, 22, 'c, d')))
         self.assertTrue(self.fails(DUPLICATE_TIMELINE, span('standby-drill', 1, 22, 'd, e')))

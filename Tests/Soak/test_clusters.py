@@ -6,7 +6,10 @@ import unittest
 from pathlib import Path
 
 from lab import ROOT
+from soak.cluster_setup import MemberSetup, Setup
 from soak.outcome import Outcome
+from soak.plan import Plan
+from soak.schedule import Step
 
 # One seed for each replication mode.
 SEEDS, EPISODES = '1007,1021,1023', 4
@@ -14,13 +17,19 @@ SEEDS, EPISODES = '1007,1021,1023', 4
 UNFENCED_SEED = 36
 # The first setup has a synchronous standby cluster. The second has a WAL reserve in a separate WAL directory.
 REGRESSIONS = {11: 'standby-drill', 9: 'reinit'}
+# The former primary returns to a leader that was cloned after its failure, and so lacks the WAL after the fork.
+LATE_CLONE = Plan(
+    1,
+    Setup(tuple(map(MemberSetup, ('pg1', 'pg2', 'pg3'))), {'ttl': 20, 'loop_wait': 2, 'retry_timeout': 5}),
+    [[Step('power-loss', 46), Step('reinit', delay=27, replica=1), Step('switchover', delay=12, replica=1, seed=1)]],
+)
 RESTORES = ['--seed', '1', '--rounds', '3']
 
 
 class ClusterTests(unittest.TestCase):
-    def start(self, *arguments):
+    def start(self, *arguments, command='run'):
         output = self.enterContext(tempfile.TemporaryDirectory())
-        command = [ROOT / 'scripts/soak', 'run', '--output', output, *map(str, arguments)]
+        command = [ROOT / 'scripts/soak', command, '--output', output, *map(str, arguments)]
         return Path(output), self.enterContext(
             subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         )
@@ -42,8 +51,9 @@ class ClusterTests(unittest.TestCase):
             'split-brain', [finding.kind for finding in Outcome.load(results / str(UNFENCED_SEED)).failures], self_check
         )
 
-    def test_a_drill_and_a_reinit_work_twice(self):
+    def test_fixed_faults_do_not_recur(self):
         runs = [self.start('--seeds', seed, '--episodes', 2, '--only', action)[1] for seed, action in REGRESSIONS.items()]
-        for run in runs:
+        LATE_CLONE.save(plan := Path(self.enterContext(tempfile.TemporaryDirectory())) / 'plan.json')
+        for run in [*runs, self.start(plan, command='replay')[1]]:
             report = run.communicate()[0]
             self.assertEqual(run.returncode, 0, report)

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from .history import DUPLICATE_TIMELINE, MISSING_WAL, REWIND, Event, History, Span
+from .history import BASE_BACKUP, DUPLICATE_TIMELINE, MISSING_WAL, REWIND, Event, History, Span
 from .tolerance import DCS_FAULTS, HANDOVERS, is_harmless
 
 # A rewind or a restore of a small database takes at most this many seconds, unless a step delays it.
@@ -37,6 +37,11 @@ def excuse_for_rebuild(member: str, moment: float, history: History, spans: Sequ
         absences = [span for span in spans if span.affects(member) and not is_harmless(span)]
         if any(span.overlaps(restore.start, duplicate.time) for span in absences for restore in restores):
             return 'the DCS lost the ID of its timeline while it was down'
+    for missing in [event for event in events if event.name == MISSING_WAL]:
+        clones = [one for one in history.events_between(start, missing.time, BASE_BACKUP) if one.member != member]
+        failures = [span.start for span in spans if span.affects(member) and not is_harmless(span)]
+        if any(clone.member == history.leader_at(missing.time) and since < clone.time for clone in clones for since in failures):
+            return 'the leader was cloned after this member had failed, and so never had the WAL that it needs'
     bulk = [span.start for span in spans if span.action in ('bulk-write', 'lose-wal')]
     if any(event.name == MISSING_WAL and time < event.time for event in events for time in bulk):
         return 'PostgreSQL removed the WAL that it needs after a bulk write'
