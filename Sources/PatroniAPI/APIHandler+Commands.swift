@@ -157,7 +157,10 @@ extension APIHandler {
         if !body.isEmpty { log.debug("received reinitialize request: \(body.text(.spaceAfterSeparators))") }
         let force = body["force"].flatMap(Tags.parseBoolean) ?? false
         let fromLeader = body["from_leader"].flatMap(Tags.parseBoolean) ?? false
-        guard let refusal = await backend.reinitialize(force: force, fromLeader: fromLeader) else {
+        let fromRepository = body["from_repository"].flatMap(Tags.parseBoolean) ?? false
+        if fromLeader, fromRepository { return .text(400, "cannot combine from_leader and from_repository") }
+        let method: CloneMethod = fromLeader ? .baseBackup : fromRepository ? .repository : .automatic
+        guard let refusal = await backend.reinitialize(ReinitRequest(isForced: force, method: method)) else {
             return .text(200, "reinitialize started")
         }
         return .text(503, refusal.message, headers: [(ReinitRefusal.headerName, refusal.headerValue)])

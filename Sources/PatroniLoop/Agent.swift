@@ -126,13 +126,13 @@ package actor Agent {
     func cancelScheduledRestart() -> Bool { loop.state.requests.cancelScheduledRestart() }
 
     /// Returns why a reinitialization must not delete this member's data, or nil if it is safe.
-    func reasonToKeepData(force: Bool, fromLeader: Bool) async -> String? {
-        await loop.control.requestExecutor.reasonToKeepData(force: force, fromLeader: fromLeader)
+    func reasonToKeepData(_ request: ReinitRequest) async -> String? {
+        await loop.control.requestExecutor.reasonToKeepData(request)
     }
 
     /// Returns nil once the reinitialization has started, or the reason for the refusal.
-    package func reinitialize(force: Bool, fromLeader: Bool) async -> ReinitRefusal? {
-        await loop.control.requestExecutor.reinitialize(force: force, fromLeader: fromLeader)
+    package func reinitialize(_ request: ReinitRequest) async -> ReinitRefusal? {
+        await loop.control.requestExecutor.reinitialize(request)
     }
 
     /// Returns nil once the failover drill has started, or the reason for the refusal.

@@ -2,6 +2,7 @@
 // links. All functions block.
 
 import Glibc
+import PatroniConfiguration
 import PatroniPlatform
 import SystemPackage
 
@@ -19,14 +20,12 @@ package struct AuxiliaryFileCopier: Sendable {
         "pg_xact",
     ]
 
-    /// The state files of the old server and of the agent.
+    /// The state files of the old server.
     private static let excludedStateFiles: Set<String> = [
         "PG_VERSION", "postmaster.opts", "postmaster.pid", "current_logfiles", "backup_label", "backup_label.old",
         "backup_manifest", "backup_manifest.tmp", "tablespace_map", "tablespace_map.old", "standby.signal",
         "recovery.signal", "recovery.conf", "recovery.done", "promote", "logrotate", "pg_upgrade_output.d",
         "lost+found",
-        "patroni.dynamic.json", "patroni.cloned", "patroni.dcs", "patroni.lease", "patroni.others", "patroni.promoting",
-        "patroni.seal",
     ]
 
     /// The configuration files that initdb generates. They are deleted from the new data directory, so that initdb's
@@ -39,7 +38,7 @@ package struct AuxiliaryFileCopier: Sendable {
     private func auxiliaryNames() throws(FileError) -> [String] {
         try FileReading.entryNames(in: oldDirectory).filter { name in
             !Self.postgresOwnedDirectories.contains(name) && !Self.excludedStateFiles.contains(name)
-                && !name.hasPrefix(".s.PGSQL.")
+                && !name.hasPrefix(".s.PGSQL.") && AgentFile(rawValue: name)?.outlastsData != false
         }
     }
 

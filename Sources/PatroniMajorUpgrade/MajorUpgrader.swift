@@ -39,6 +39,7 @@ package final class MajorUpgrader {
     private let time: any TimeSource
     private let log: Logger
     private let lostWAL: LostWALKeeper
+    private let consumerDrain: ConsumerDrain
 
     private var attempt = Attempt()
     /// Whether a rehearsal, the preparation or a cleanup is using the rehearsal directories.
@@ -46,13 +47,8 @@ package final class MajorUpgrader {
     package private(set) var hasOldClusterCopyToDelete = false
 
     package init(_ base: BaseComponents, lostWAL: LostWALKeeper) {
-        instance = base.instance
-        tracker = base.tracker
-        connections = base.connections
-        writer = base.writer
-        time = base.time
-        log = base.log
-        self.lostWAL = lostWAL
+        (instance, tracker, connections, writer) = (base.instance, base.tracker, base.connections, base.writer)
+        (time, log, consumerDrain, self.lostWAL) = (base.time, base.log, base.consumerDrain, lostWAL)
     }
 
     package var stagedClusterIdentifier: SystemIdentifier? { attempt.newClusterIdentifier }
@@ -170,7 +166,10 @@ package final class MajorUpgrader {
         // for the member's server.
         return try await tracker.withDiscoverySuspended { () async throws(JobFailure) -> MajorUpgrade in
             let result: PgUpgradeResult
-            do throws(JobFailure) { result = try await conversion.run(by: .distantFuture).result } catch {
+            let slots = conversion.context.facts.version < 17 ? consumerDrain.slots : nil
+            do throws(JobFailure) {
+                result = try await conversion.run(migrating: slots, by: .distantFuture).result
+            } catch {
                 // Roll back, because an interrupted pg_upgrade leaves its server running.
                 try? await conversion.layout.rollBack(time: time)
                 throw error
@@ -325,7 +324,7 @@ package final class MajorUpgrader {
         let (obstacle, shortage, isDelayed) = try await runFileOperation { () throws(FileError) in
             (
                 layout.blockers(version: plan.targetVersion).first,
-                try StagedBaseBackup.spaceShortage(in: layout),
+                try StagingSpace(in: layout).shortage(),
                 replica.configuration.isDelayedReplica
             )
         }

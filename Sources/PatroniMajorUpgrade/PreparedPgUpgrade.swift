@@ -101,15 +101,18 @@ struct PreparedPgUpgrade: Sendable {
     }
 
     /// Runs pg_upgrade on the stopped old cluster, test-starts the new cluster, and writes its
-    /// ``UpgradedClusterMarker``. The old cluster remains usable, because no table has been modified.
-    func run(by deadline: Moment) async throws(JobFailure) -> (database: UpgradedClusterMarker, result: PgUpgradeResult)
-    {
+    /// ``UpgradedClusterMarker``. The old cluster remains usable, because no table has been modified. `slots` are
+    /// its logical slots, if pg_upgrade does not migrate them.
+    func run(migrating slots: [FinalSlotState]? = nil, by deadline: Moment) async throws(JobFailure) -> (
+        database: UpgradedClusterMarker, result: PgUpgradeResult
+    ) {
         let (configuration, facts, staged) = (context.configuration, context.facts, newServer.dataDirectory)
         let old = try await configuration.isolatedServer(
             on: layout.dataDirectory, binaries: context.oldBinaries, version: facts.version, in: layout.workspace,
             by: deadline
         ).server
         let last = try await controlData(of: old, by: deadline)
+        let migration = await offPool { slots.map { LogicalSlotMigration($0, in: layout.dataDirectory, last) } }
         let output = try await PgUpgrade(old: old, new: newServer, superuser: facts.initdbSettings.superuser).run(
             by: deadline)
         // Copy the configuration files again, because ALTER SYSTEM might have changed them since the upgrade was
@@ -124,6 +127,8 @@ struct PreparedPgUpgrade: Sendable {
                 version: newServer.version, facts)
         }
         try await newServer.run(.privateSocketWithMemberAuthentication, by: deadline)
+        let slotTasks = try await migration?.run(
+            on: newServer, as: facts.initdbSettings.superuser, time: context.time, by: deadline)
         let database = try await runFileOperation { () throws(FileError) -> UpgradedClusterMarker in
             try saveReport(output)
             let walDirectory = try ExternalWALDirectory(layout).copyOldWALToWorkspace(
@@ -136,7 +141,7 @@ struct PreparedPgUpgrade: Sendable {
             try database.write(in: layout)
             return database
         }
-        let advice = PgUpgrade.advice(in: output).map { "pg_upgrade: \($0)" }
+        let advice = (slotTasks ?? []) + PgUpgrade.advice(in: output).map { "pg_upgrade: \($0)" }
         return (
             database,
             PgUpgradeResult(

@@ -23,37 +23,6 @@ package struct StagedBaseBackup: Sendable {
         (self.server, self.binaries, self.layout, self.logger, self.time) = (server, binaries, layout, logger, time)
     }
 
-    /// Returns the reason why the new cluster does not fit next to the old one, or nil if it fits. The space of
-    /// the data directory `deleted` counts as free. This call blocks.
-    package static func spaceShortage(in layout: UpgradeLayout, replacing deleted: FilePath? = nil) throws(FileError)
-        -> Finding?
-    {
-        var reclaimed: [FilePath] = []
-        if let deleted { reclaimed = try [deleted] + ExternalDirectory.all(of: deleted).map(\.path) }
-        let own = try ["base", "global"].map { layout.dataDirectory.appending($0) } + layout.externalDirectories(.wal)
-        var needs = [(directory: layout.dataDirectory, bytes: own.reduce(0) { $0 + AuxiliaryFileCopier.size(of: $1) })]
-        for directory in try layout.externalDirectories(.tablespace) {
-            let index = needs.firstIndex { FileStamp.areOnSameFileSystem($0.directory, directory) == true }
-            let bytes = try FileReading.entryNames(in: directory).filter { $0.hasPrefix("PG_") }
-                .reduce(0) { $0 + AuxiliaryFileCopier.size(of: directory.appending($1)) }
-            if let index { needs[index].bytes += bytes } else { needs.append((directory, bytes)) }
-        }
-        for (directory, bytes) in needs {
-            let freed = reclaimed.filter { FileStamp.areOnSameFileSystem($0, directory) == true }
-                .reduce(0) { $0 + AuxiliaryFileCopier.size(of: $1) }
-            let (needed, free) = (bytes + bytes / 10, try FileSystemSpace.at(directory).availableBytes + freed)
-            if free < needed {
-                return Finding(
-                    .blocking,
-                    """
-                    not enough disk space in "\(directory)" for both the old and the new data (\(needed >> 20) MB \
-                    required, \(free >> 20) MB free)
-                    """)
-            }
-        }
-        return nil
-    }
-
     /// The layout's workspace must exist.
     package func take(of leader: ServerAddress, isStrictlySynchronous: Bool) async throws(JobFailure) {
         var server = server

@@ -117,11 +117,19 @@ struct UpgradeFacts: Sendable {
         if version >= 17, !subscriptions.isEmpty {
             report.addFinding(.ok, "these subscriptions will be migrated: \(subscriptions.joined(separator: ", "))")
         }
-        if version >= 17, !logicalSlots.isEmpty {
+        if version < 17, !unconsumedLogicalSlots.isEmpty {
+            report.addFinding(
+                .notice,
+                "these logical slots have no connected consumer, and the upgrade DROPS them if they have unread changes: "
+                    + unconsumedLogicalSlots.joined(separator: ", "),
+                hint: "Start their consumers, or resynchronize the consumers afterwards.")
+        }
+        let connected = logicalSlots.filter { !unconsumedLogicalSlots.contains($0) }
+        if !connected.isEmpty {
             report.addFinding(
                 .notice,
                 "these logical slots will be migrated if their consumers stay connected until the primary has stopped: "
-                    + logicalSlots.joined(separator: ", "))
+                    + connected.joined(separator: ", "))
         }
         for text in postUpgradeTasks(capabilities) { report.addFinding(.notice, text) }
     }
@@ -138,15 +146,7 @@ struct UpgradeFacts: Sendable {
                 """
             )
         }
-        if version < 17, !logicalSlots.isEmpty {
-            texts.append(
-                """
-                the upgrade drops these logical slots, because they cannot be migrated from PostgreSQL \(version): \
-                \(logicalSlots.joined(separator: ", ")). HINT: Let their consumers catch up before the upgrade, or \
-                resynchronize the consumers afterwards.
-                """
-            )
-        }
+
         let outdated = extensions.compactMap { used -> String? in
             guard let newest = capabilities.extensionVersions[used.name], newest != used.version else { return nil }
             return "\(used.name) \(used.version) → \(newest) in database \"\(used.database)\""

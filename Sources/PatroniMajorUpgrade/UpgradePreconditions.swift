@@ -45,7 +45,7 @@ extension UpgradeContext {
 
     private func checkReplica(_ report: inout PrecheckReport) async throws(JobFailure) {
         let (shortage, isDelayed) = try await runFileOperation { () throws(FileError) in
-            (try StagedBaseBackup.spaceShortage(in: configuration.layout)?.message, configuration.isDelayedReplica)
+            (try StagingSpace(in: configuration.layout).shortage()?.message, configuration.isDelayedReplica)
         }
         report.hasSpaceForBothClusters = shortage == nil
         switch (shortage, isDelayed) {

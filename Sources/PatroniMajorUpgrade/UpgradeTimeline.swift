@@ -1,6 +1,7 @@
 // The timeline of an upgraded cluster, which continues the old cluster's history.
 
 import PatroniClusterModel
+import PatroniConfiguration
 import PatroniPlatform
 import PatroniPorts
 import PatroniPostgres
@@ -37,7 +38,7 @@ struct UpgradeTimeline: Sendable {
     private static func isArchived(
         _ timeline: Timeline, _ command: String, in data: FilePath, _ binaries: PostgresBinaries, by deadline: Moment
     ) async -> Bool {
-        let copy = "pg_wal/upgrade-history.tmp"
+        let copy = AgentFile.archivedHistoryForUpgrade.rawValue
         let line = ArchiveCommand.expand(command, path: copy, file: timeline.rawValue.walFileNameComponent + ".history")
         let result = try? await binaries.run(
             "/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "restore", data.string, line],

@@ -53,7 +53,7 @@ package protocol APIBackend: Sendable {
     /// Deletes the scheduled restart. Returns false if there was none.
     func deleteScheduledRestart() async -> Bool
     /// Starts a reinitialization. Returns nil on success, or otherwise the error message for the client (API-176).
-    func reinitialize(force: Bool, fromLeader: Bool) async -> ReinitRefusal?
+    func reinitialize(_ request: ReinitRequest) async -> ReinitRefusal?
 
     /// Checks whether this member can be upgraded to a new major version of PostgreSQL. It changes nothing and takes a
     /// few seconds.

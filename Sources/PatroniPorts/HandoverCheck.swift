@@ -24,7 +24,7 @@ package struct HandoverCheck: Sendable {
             return
         }
         let current = HandoverCapabilities(why: why)
-        if current.losses(handingOverTo: HandoverCapabilities(why: nil)).isEmpty { return }
+        guard current.hasServices else { return }
         let eligibility = PromotionEligibility(cluster, settings)
         let members = cluster.members.filter {
             $0.name != leader.name && request.acceptsSite(of: $0)

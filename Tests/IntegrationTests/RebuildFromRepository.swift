@@ -17,6 +17,16 @@ extension IntegrationTests {
             return options
         }
 
+        static let restore = "restoring backup"
+        static let baseBackup = "taking a base backup instead"
+
+        /// Requires that the last method that the command reports is `method`.
+        static func reinitialize(_ member: TestMember, _ option: String = "", expecting method: String) async throws {
+            let result = try await member.control("reinit batman \(member.name) --force --wait \(option)", seconds: 240)
+            let last = result.output.split(separator: "\n").last { $0.contains(restore) || $0.contains(baseBackup) }
+            try #require(result.succeeded && last?.contains(method) == true, "\(result)")
+        }
+
         /// Makes the primary archive and remove the current WAL segment, and returns its name.
         @discardableResult
         private func removeWAL(on primary: TestMember) async throws -> String {
@@ -50,7 +60,6 @@ extension IntegrationTests {
                     """)
                 let setup = try await primary.control("backup setup --force --repo \(repository)")
                 try #require(setup.succeeded, "\(setup)")
-                let reinit = "reinit batman \(replica.name) --force --wait"
 
                 // Only WAL is missing.
                 try await replica.stop()
@@ -63,7 +72,7 @@ extension IntegrationTests {
                 let damaged = "\(data)/" + (try await primary.sql("SELECT pg_relation_filepath('damaged')"))
                 try await Shell.check("dd if=/dev/zero of=\(damaged) bs=100 count=1 conv=notrunc")
                 try await primary.sql("ALTER SYSTEM SET work_mem = '77MB'")
-                try #require(try await replica.control(reinit).succeeded)
+                try await Self.reinitialize(replica, expecting: Self.restore)
                 try await expectSameData(on: replica, as: primary)
                 #expect(
                     try await replica.sql("SELECT count(*), current_setting('work_mem') FROM damaged") == "20000|77MB")
@@ -90,7 +99,7 @@ extension IntegrationTests {
                 try await eventually("the gap is reported", within: .seconds(60)) {
                     try await primary.control("why").output.contains("is not in the backup repository") ? true : nil
                 }
-                try #require(try await replica.control(reinit).succeeded)
+                try await Self.reinitialize(replica, expecting: Self.baseBackup)
                 try await expectSameData(on: replica, as: primary)
                 try await cluster.waitForStreaming(replica)
 
@@ -115,7 +124,7 @@ extension IntegrationTests {
             try await eventually("a reinitialization is advised", within: .seconds(90)) {
                 try await primary.control("why").output.contains("patronictl reinit") ? true : nil
             }
-            try #require(try await replica.control("reinit batman \(replica.name) --force --wait").succeeded)
+            try await Self.reinitialize(replica, expecting: Self.baseBackup)
             try await expectSameData(on: replica, as: primary)
             try await cluster.waitForStreaming(replica)
             try #require(try await primary.control("backup").succeeded)

@@ -152,8 +152,8 @@ final class NotingBackend: APIBackend {
 
     func deleteScheduledRestart() async -> Bool { notes.withLock { $0.scheduled } }
 
-    func reinitialize(force: Bool, fromLeader: Bool) async -> ReinitRefusal? {
-        note("reinitialize force=\(force) fromLeader=\(fromLeader)")
+    func reinitialize(_ request: ReinitRequest) async -> ReinitRefusal? {
+        note("reinitialize force=\(request.isForced) fromLeader=\(request.method == .baseBackup)")
         return notes.withLock { $0.reinitializeRefusal }
     }
 

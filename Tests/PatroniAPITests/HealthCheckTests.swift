@@ -157,6 +157,17 @@ enum Who: String, CaseIterable {
         #expect(status(snapshot, "/replica?lag=4000") == 200)
     }
 
+    @Test(arguments: ["/replica", "/read-only", "/async", "/readiness"])
+    func `a rebuilt replica is ready when it has reached its replay target`(_ target: String) {
+        var snapshot = StatusSnapshot.replica { $0.cluster = batman(position: 1000) }
+        snapshot.standby { $0.replayed = LSN(999) }
+        for (position, isReady) in [(LSN(1000), false), (LSN(999), true)] {
+            snapshot.backupReplay = BackupReplayStatus(target: position)
+            let check = HealthCheck(snapshot, now: snapshot.serverObservedAt)
+            #expect((target == "/readiness" ? check.notReadyReason() == nil : check.passes(target)) == isReady)
+        }
+    }
+
     @Test func `nobody lags behind an unknown position`() {
         let snapshot = StatusSnapshot.replica {
             $0.cluster = nil

@@ -199,7 +199,7 @@ import Testing
         #expect(await alpha.server.kind == .stopped)
         #expect(alpha.callbacks.heard.last == "on_stop primary")
         #expect(await alpha.agent.restart(RestartRequest()) == .notRestarted(RequestQueue.closedMessage))
-        #expect(await alpha.agent.reinitialize(force: true, fromLeader: false)?.message == RequestQueue.closedMessage)
+        #expect(await alpha.agent.reinitialize(ReinitRequest(isForced: true))?.message == RequestQueue.closedMessage)
     }
 
     @Test func `a replica that nobody knows is left running, the agent ends (HA-031)`() async throws {
@@ -254,10 +254,10 @@ import Testing
                 await alpha.agent.restart(RestartRequest(role: .replica))
                     == .notRestarted("restart conditions are not satisfied"))
             #expect(
-                await alpha.agent.reinitialize(force: false, fromLeader: false)
+                await alpha.agent.reinitialize(ReinitRequest(isForced: false))
                     == ReinitRefusal("I am the leader, can not reinitialize"))
             try await rig.settled(alpha, beta)
-            #expect(await beta.agent.reinitialize(force: false, fromLeader: false) == nil)
+            #expect(await beta.agent.reinitialize(ReinitRequest(isForced: false)) == nil)
             try await rig.eventually("beta was copied anew") {
                 await beta.server.did.filter { $0 == "clone from alpha" }.count == 2
             }

@@ -8,6 +8,10 @@ import PatroniSupport
 import SystemPackage
 
 extension ModelServer {
+    func stopForUpgrade(keepingWALSendersOf members: [MemberName]) async throws(JobFailure) {
+        try await stopKeepingWALSenders(of: members)
+    }
+
     func stopKeepingWALSenders(of members: [MemberName]) async throws(JobFailure) { try await stop(.fast, by: nil) }
     func terminateWALSenders(of members: [MemberName]) async {}
     func confirmClone(by deadline: Moment) async -> Bool { true }
@@ -22,7 +26,8 @@ extension ModelServer {
     func prewarm(_ replicas: [Member], by deadline: Moment) async {}
     func terminateSessionsBlockingReplay(by deadline: Moment) async {}
     func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamingFailure? { nil }
-    func cloneByBaseBackup(of leader: Member) async throws(JobFailure) { try await clone(from: leader) }
+    func clone(_ plan: ClonePlan) async throws(JobFailure) { try await clone(from: plan.source) }
+    func cloneObstacle(for plan: ClonePlan) async -> String? { nil }
     func canCloneWithoutLeader() async -> Bool { false }
     func copySlots(
         _ names: [String], from leader: Member, following upstream: Upstream
@@ -65,7 +70,6 @@ extension UnsupportedReplacer: MajorUpgrading where Plan == MajorUpgrade {
 }
 
 extension UnsupportedReplacer: ClusterRestoring where Plan == ClusterRestore {
-    func hasPreviousTablespaceFiles() async -> Bool { false }
     func listPreviousData() async -> PrecheckReport { PrecheckReport() }
     func deletePreviousData() async -> PrecheckReport { PrecheckReport() }
 }

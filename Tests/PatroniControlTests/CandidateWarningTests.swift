@@ -40,6 +40,14 @@ import Testing
         #expect(warning.contains("cdc") && !warning.contains("audit"))
     }
 
+    @Test func `a permanent slot is named only if the leader can use it and the candidate reports that it cannot`() {
+        let (usable, unusable): (JSON, JSON) = (["usable_slots": ["cdc": true]], ["usable_slots": ["cdc": false]])
+        #expect(warnings(leader: usable, candidate: unusable).first?.contains("cdc") == true)
+        for (leader, candidate) in [(usable, usable), (unusable, unusable), (usable, JSON.null)] {
+            #expect(warnings(leader: leader, candidate: candidate) == [])
+        }
+    }
+
     @Test func `a candidate without the virtual IP service gets a warning`() {
         let report = VirtualIPReport(configured: ["10.0.0.100"], assigned: [], service: nil).json
         #expect(warnings(leader: ["virtual_ip": report], candidate: ["virtual_ip": report]).count == 1)

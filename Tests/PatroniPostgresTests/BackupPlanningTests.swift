@@ -121,6 +121,21 @@ import Testing
         }
     }
 
+    @Test func `a backup that has failed its test is replaced once, and no backup builds on it`() {
+        let now = Self.time(day: 1, hour: 9)
+        var differential = Self.backup(.diff, day: 1, at: 4)
+        differential.references = ["0"]
+        for label in ["0", "1"] {
+            var schedule = schedule(Self.backup(.full, day: 0, at: 2), differential)
+            schedule.restoreTests = RestoreTestRecord(failedBackups: [label])
+            #expect(schedule.isDue(at: now) && schedule.type(requested: .diff, at: now) == .full)
+            schedule.backups.append(Self.backup(.full, day: 2, at: 6))
+            #expect(!schedule.isDue(at: now) && schedule.type(requested: .diff, at: now) == .diff)
+            schedule.restoreTests?.failedBackups?.insert("2")
+            #expect(!schedule.isDue(at: now) && schedule.type(requested: .diff, at: now) == .full)
+        }
+    }
+
     @Test func `the archiver is monitored while a restore is prepared`() {
         let role = BackupRole.primary(Timeline(1))
         #expect(role.duringRestore(at: .prepare) == .restoringPrimary(Timeline(1)))

@@ -191,7 +191,7 @@ import Testing
             try await live.backUp()
             let copy = RestoredCopy(recovery: live.recovery())
             _ = try await copy.recovery.run(try await live.plan(.latest)) { _ in }
-            var record = RestoredCopy.Record(request: RestoreRequest(to: .latest), summary: "", librarySettings: [:])
+            var record = RestoredCopy.Record(request: RestoreRequest(to: .latest), summary: "", settings: [:])
             try await copy.keep(record, database: "postgres")
             #expect(try await !copy.removeIfIncomplete())
 
@@ -199,7 +199,7 @@ import Testing
             await expectError("--delete-copy") { try await copy.removeIfIncomplete() }
             #expect(try await copy.start(record, user: "postgres").contains("psql"))
             try await copy.recovery.workspace.terminateProcesses()
-            record.librarySettings = ["shared_preload_libraries": "missing"]
+            record.settings = ["shared_preload_libraries": "missing"]
             await expectError("could not access file") { try await copy.start(record, user: "postgres") }
             try await copy.remove()
             #expect(!FileReading.exists(copy.recovery.directory))

@@ -5,6 +5,7 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniHA
 import PatroniPlatform
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -100,6 +101,63 @@ import Testing
             try await two.promote()
             let changes = "SELECT data FROM pg_logical_slot_peek_changes('l', NULL, NULL) WHERE data LIKE 'table%'"
             #expect(try await two.value(changes) == "table public.t: INSERT: id[integer]:1")
+        }
+    }
+
+    @Test func `a promoted replica reports a consumer that resumes after the fork, and a copy without its WAL`()
+        async throws
+    {
+        let one = try TestMember("one") { $0.agentControlledParameters["wal_level"] = "logical" }
+        let two = try TestMember("two") { $0.agentControlledParameters["wal_level"] = "logical" }
+        try await withMembers(one, two) {
+            try await one.bootstrap()
+            var wanted = DesiredSlots()
+            for name in ["old", "ahead", "behind", "late"] {
+                if name == "ahead" { try await two.clone(from: one) }
+                try await one.value("SELECT pg_create_logical_replication_slot('\(name)', 'test_decoding')")
+                wanted.logical[name] = LogicalSlot(database: "postgres", plugin: "test_decoding")
+            }
+            try two.install(
+                try await LogicalSlotStateFiles.read(
+                    Array(wanted.logical.keys), from: one.endpoint, two.server, by: soon()))
+            try await two.startFollowing(one)
+            try await two.catchUp(with: one)
+            var connection = try await SQLConnection.open(two.superuser, by: soon())
+            let wal = two.server.files.walDirectory
+            let promoted = try await DivergedConsumerDetector().updated(
+                after: keep(wanted, two), walDirectory: wal, connection, by: soon())
+            let shared = try #require(try await two.value("SELECT pg_last_wal_replay_lsn()"))
+            try await two.promote()
+
+            let late = try #require(try await two.value("SELECT pg_current_wal_flush_lsn()"))
+            await connection.close()
+            try await two.stop()
+            try await two.startFollowing(one)
+            try await two.promote()
+            connection = try await SQLConnection.open(two.superuser, by: soon())
+            let restarted = try await DivergedConsumerDetector().updated(
+                after: keep(wanted, two), walDirectory: wal, connection, by: soon())
+
+            let consumers = ["ahead": "1/0", "behind": shared, "late": late].map { slot, start in
+                let login = two.superuser.text
+                let command = [
+                    two.programs.binDirectory.appending("pg_recvlogical").string, "-d", login, "-S", slot, "--start",
+                    "-I", start, "-f", "-",
+                ]
+                return Task { try await ProgramRun(command).result(by: time.now + .seconds(600)) }
+            }
+            defer { for consumer in consumers { consumer.cancel() } }
+            try await eventually("the consumers are connected") {
+                try await two.value("SELECT count(active_pid) FROM pg_replication_slots") == "3"
+            }
+            let round = try await keep(wanted, two)
+            for previous in [promoted, restarted] {
+                let detector = try await previous.updated(after: round, walDirectory: wal, connection, by: soon())
+                #expect(Array(detector.problemsBySlotName.keys) == ["ahead"])
+                #expect(detector.warnings.map { $0.contains("\"late\"") } == [true])
+            }
+            await connection.close()
+            #expect(Array(round.problemsBySlotName.keys) == ["old"])
         }
     }
 

@@ -88,7 +88,7 @@ import Testing
             try await member.bootstrap()
             try await member.stop()
             try await interruptRewind(of: member)
-            try await member.database().server.bootstrapper.clone(from: nil)
+            try await member.database().server.bootstrapper.clone(ClonePlan(from: nil))
             if replacesData {
                 #expect(!FileReading.exists(member.server.files.dataDirectory.appendingSuffix(".rewinding")))
             } else {

@@ -37,6 +37,23 @@ import Testing
         #expect(Member(name: "a", stored: #"{"rebuild": {"step": "new"}}"#).rebuild == nil)
     }
 
+    @Test(
+        arguments: [
+            (99, 1, nil, false), (100, 1, nil, true), (79, 2, nil, false), (80, 2, nil, true), (50, 1, "1h", true),
+        ] as [(UInt64, UInt32, String?, Bool)])
+    func `a replay ends at its target, at an earlier fork, or when a delayed replica has the WAL`(
+        replayed: UInt64, timeline: UInt32, delay: String?, isReached: Bool
+    ) {
+        let progress = StandbyProgress(received: LSN(200), replayed: LSN(replayed), replicationState: "streaming")
+        var observation = ServerObservation(
+            directory: .empty,
+            status: .running(
+                RunningServer(recovery: .standby(progress), timeline: Timeline(timeline), version: 150_000)),
+            timelineOrigin: TimelineHistory(historyFile: "1\t0/50\tfailover\n").rows.last)
+        observation.diagnosticConditions.recoveryMinApplyDelay = delay
+        #expect(ReplayTarget(from: LSN(10), to: LSN(100), on: Timeline(1)).isReached(in: observation) == isReached)
+    }
+
     @Test func `a restore does not use a tablespace directory with unknown files`() throws {
         let member = try TestMember("member")
         defer { try? FileTree.remove(FilePath(member.directory)) }

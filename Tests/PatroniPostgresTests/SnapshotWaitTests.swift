@@ -52,6 +52,29 @@ import Testing
         }
     }
 
+    @Test func `a replica that lacks WAL before its consistent point stays in the state starting`() async throws {
+        let member = try TestMember("only")
+        try await withMembers(member) {
+            try await member.bootstrap()
+            var segments: [String] = []
+            for number in 1...3 {
+                try await member.value("SELECT pg_switch_wal()")
+                try await member.value("CREATE TABLE t\(number) AS SELECT 1")
+                segments.append(
+                    try #require(try await member.value("SELECT pg_walfile_name(pg_current_wal_flush_lsn())")))
+            }
+            try await member.crash()
+            // The first start sets the consistent point to the end of the WAL, and leaves the checkpoint where it is.
+            let server = try await member.database().server
+            try await server.postmaster.start(.standby(.nobody), timeout: .seconds(60))
+            try await server.postmaster.stop(.immediate, by: soon())
+            try DurableFile.remove(member.server.files.walDirectory.appending(segments[0]))
+
+            try await server.postmaster.start(.standby(.nobody), timeout: .seconds(6))
+            #expect(await server.monitor.observe(leaderTimeline: nil, by: soon()).status == .starting)
+        }
+    }
+
     private func withWaitingServer(_ body: (TestMember, LocalDatabase) async throws -> Void) async throws {
         let member = try TestMember("only")
         try await withMembers(member) {

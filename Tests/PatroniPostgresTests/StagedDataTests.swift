@@ -3,6 +3,7 @@
 import Glibc
 import PatroniClusterModel
 import PatroniConfiguration
+import PatroniHA
 import PatroniMajorUpgrade
 import PatroniPlatform
 import PatroniSupport
@@ -86,19 +87,32 @@ import Testing
         }
     }
 
-    @Test func `a logical slot stays suspended until it has existed or is no longer configured`() throws {
+    @Test func `the slot history of an earlier release is read, and a change is stored`() throws {
         try withDirectories { root in
-            let slots = SuspendedSlots(dataDirectory: root)
-            #expect(try slots.update(configured: ["a"], existing: []).isEmpty)
-            try slots.suspendAll()
-            #expect(try slots.update(configured: ["a", "b", "c"], existing: ["c"]) == ["a", "b"])
-            #expect(try slots.update(configured: ["a", "c", "new"], existing: []) == ["a"])
-            #expect(try slots.update(configured: ["a", "b"], existing: ["a"]).isEmpty)
-            #expect(try slots.update(configured: ["a", "b"], existing: []).isEmpty)
-            #expect(
-                try slots.update(configured: ["a", "b"], existing: ["b"], existingUpstream: ["a", "b", "c"]) == ["a"])
-            #expect(try slots.update(configured: ["a", "b"], existing: []) == ["a"])
+            let (file, path) = (SlotHistoryFile(dataDirectory: root), root.appending("patroni.suspended_slots"))
+            #expect(try file.update(.init(), configured: ["a"]) { _ in }.names.isEmpty)
+            try AtomicFile.write(path, "*\n")
+            #expect(try file.update(.init(), configured: ["a", "b"]) { _ in }.names == ["a", "b"])
+            _ = try file.update(.init(), configured: ["a", "b", "c"]) { $0.names.remove("a") }
+            #expect(try FileReading.text(path) == "b\n")
         }
+    }
+
+    @Test func `the space for a base backup is compared with the size of the restored data`() async throws {
+        var template = Array("/tmp/space-XXXXXX".utf8CString)
+        let root = FilePath(String(cString: try #require(mkdtemp(&template))))
+        defer { try? FileTree.remove(root) }
+        try FileTree.create(root.appending("data/base"))
+        let layout = UpgradeLayout(restoring: root.appending("data"))
+        let capacity = try StagingSpace(in: layout).capacity
+        #expect(try StagingSpace(in: layout).shortage() == nil)
+        #expect(try StagingSpace(in: layout).shortage(forDatabaseBytes: capacity * 2) != nil)
+
+        // A sparse file stands for a table that the restore removes.
+        try AtomicFile.write(root.appending("data/base/1"), "")
+        try #require(truncate(root.appending("data/base/1").string, Int(capacity * 2)) == 0)
+        #expect(try StagingSpace(in: layout).shortage() != nil)
+        #expect(try StagingSpace(in: layout).shortage(forDatabaseBytes: capacity / 2) == nil)
     }
 
     @Test(arguments: [true, false]) func `only the primary removes the files of a failed backup`(isPrimary: Bool)

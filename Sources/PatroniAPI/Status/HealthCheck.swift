@@ -100,7 +100,7 @@ struct HealthCheck: Sendable {
     /// (API-047 to API-050).
     private func passesReplicaCheck(_ query: Query, _ leader: LeaderCheckResults) -> Bool {
         guard !leader.failsReplicaChecks, server.role == .replica, server.isRunning,
-            !snapshot.tags.excludesLoadBalancing
+            !snapshot.tags.excludesLoadBalancing, !isReplayingBackup
         else { return false }
         if let desired = Self.value("replication_state", query), desired != server.standbyProgress?.replicationState {
             return false
@@ -110,6 +110,9 @@ struct HealthCheck: Sendable {
         }
         return !isLagging(from: server.replayedLSN, limit: limit)
     }
+
+    /// Whether a rebuilt replica still lacks commits that a base backup would have contained.
+    private var isReplayingBackup: Bool { snapshot.backupReplay.map { server.replayedLSN < $0.target } == true }
 
     private func isLagging(from position: LSN, limit: Int64) -> Bool {
         let leader = snapshot.leaderPosition(server)
@@ -158,6 +161,7 @@ struct HealthCheck: Sendable {
         guard server.standbyProgress?.isStreaming == true else {
             return "PostgreSQL replication state is not streaming"
         }
+        if isReplayingBackup { return "PostgreSQL is replaying the WAL since the restored backup" }
         if snapshot.cluster == nil, server.standbyProgress?.latestUpstreamLSN == nil {
             return snapshot.isFailsafeActive(at: now) ? nil : "DCS is not accessible"
         }

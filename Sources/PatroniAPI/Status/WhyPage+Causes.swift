@@ -17,12 +17,18 @@ extension WhyPage {
         if [.creatingReplica, .starting, .running].contains(snapshot.state) {
             page["rebuild"] = snapshot.diagnosticConditions.rebuild?.json
         }
+        page["rebuild_method"] = snapshot.diagnosticConditions.rebuildMethod.map(JSON.string)
+        if snapshot.backupReplay != nil { page["replaying_backup"] = true }
         page["dcs_write_error"] = snapshot.dcsWriteError.map(JSON.string)
         page["state_since"] = stateSince.map { .string($0.iso8601()) }
         if case .rewind? = snapshot.job { page["rejoining"] = "rewind" }
         if case .checkDivergence? = snapshot.job, snapshot.server == .stopped { page["rejoining"] = "recovery" }
         let failoverSlots = snapshot.diagnosticConditions.failoverSlots
         if !failoverSlots.isEmpty { page["failover_slots"] = .array(failoverSlots.map(JSON.string)) }
+        let logicalSlots = snapshot.diagnosticConditions.permanentLogicalSlots.sorted { $0.key < $1.key }
+        if !logicalSlots.isEmpty {
+            page["usable_slots"] = .object(JSONObject(logicalSlots.map { ($0.key, .bool($0.value)) }))
+        }
         // Report a clone failure only while the member has no usable data. If a reinitialization was refused, the
         // existing data is still in place.
         if snapshot.state == .creatingReplica || snapshot.role == .uninitialized {

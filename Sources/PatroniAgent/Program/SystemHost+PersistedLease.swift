@@ -2,6 +2,7 @@
 // restarts.
 
 import PatroniClusterModel
+import PatroniConfiguration
 import PatroniHA
 import PatroniPlatform
 import PatroniSupport
@@ -9,7 +10,7 @@ import Synchronization
 import SystemPackage
 
 extension SystemHost {
-    private static func leaseFile(_ directory: FilePath) -> FilePath { directory.appending("patroni.lease") }
+    private static func leaseFile(_ directory: FilePath) -> FilePath { AgentFile.lease.path(in: directory) }
 
     private static let cachedBootID = Mutex<String?>(nil)
 

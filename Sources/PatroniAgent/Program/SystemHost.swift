@@ -61,7 +61,7 @@ struct SystemHost: AgentHost {
         await write(copy.path, copy.text, by: deadline, time: time)
     }
 
-    private static func sealFile(_ directory: FilePath) -> FilePath { directory.appending("patroni.seal") }
+    private static func sealFile(_ directory: FilePath) -> FilePath { AgentFile.seal.path(in: directory) }
 
     func save(
         _ seal: Seal, of member: MemberName, in directory: FilePath, by deadline: Moment, time: any TimeSource
@@ -81,7 +81,9 @@ struct SystemHost: AgentHost {
         }
     }
 
-    private static func lastSeenDCSStateFile(_ directory: FilePath) -> FilePath { directory.appending("patroni.dcs") }
+    private static func lastSeenDCSStateFile(_ directory: FilePath) -> FilePath {
+        AgentFile.lastSeenDCSState.path(in: directory)
+    }
 
     func saveLastSeenDCSState(_ text: String, in directory: FilePath, by deadline: Moment, time: any TimeSource) async
         -> String?
@@ -96,7 +98,7 @@ struct SystemHost: AgentHost {
     }
 
     private static func otherMembersMarkerFile(_ directory: FilePath) -> FilePath {
-        directory.appending("patroni.others")
+        AgentFile.otherMembers.path(in: directory)
     }
 
     func recordClusterHasHadOtherMembers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async

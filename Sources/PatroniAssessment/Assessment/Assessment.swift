@@ -128,7 +128,8 @@ package struct Assessment: Sendable {
         let isSafe = !settings.isSynchronous || row.role == .syncStandby || row.role == .quorumStandby
         // A replica remains a failover candidate if its replay is paused, because promotion replays all received WAL.
         // It also remains one if it is not streaming but its lag is within `maximum_lag_on_failover`.
-        let isHarmless = member.problem?.code == .replayStalled || isWithinMaximumLag(row)
+        let isHarmless =
+            member.problem?.code == .replayStalled || isWithinMaximumLag(row) && row.rebuild?.step != .replay
         // A delayed replica that is not streaming has no reported problem, but can still lag too much to be promoted.
         let isStalled = applyDelay(of: row.name) != nil && row.state != "streaming" && !isWithinMaximumLag(row)
         let isFit = member.problem == nil && !isStalled || isHarmless && member.problem?.isSevere == false
@@ -250,11 +251,14 @@ package struct Assessment: Sendable {
     }
 
     private func rebuildProblem(of row: ClusterOverview.Row) -> ClusterProblem? {
-        row.rebuild.map {
+        let method = facts.responses[row.name]?.whyResponse?["rebuild_method"]?.string
+        return row.rebuild.map {
             ClusterProblem(
                 .replicaRebuilding, on: row.name, shortLabel: "rebuilding, \($0.percentage)%",
-                message: "\(row.name) is being rebuilt: \($0).",
-                advice: "Wait for the rebuild to finish.")
+                message: "\(row.name) is being rebuilt: \($0)." + (method.map { " Method: \($0.withFullStop)" } ?? ""),
+                advice: facts.cluster.isLeaderLockFree && $0.step == .replay
+                    ? "The rebuild needs the former leader's WAL. To accept the loss of commits, run \"patronictl failover --candidate \(row.name)\"."
+                    : "Wait for the rebuild to finish.")
         }
     }
 

@@ -11,6 +11,7 @@ package struct BackupCatalog: Sendable, Hashable {
         case abandonedTimeline = "abandoned timeline"
         case missingWAL = "WAL missing"
         case pageErrors = "page checksum errors"
+        case failedTest = "restore test failed"
     }
 
     package struct Entry: Sendable, Hashable {
@@ -32,7 +33,7 @@ package struct BackupCatalog: Sendable, Hashable {
     /// Oldest first.
     package private(set) var ranges: [Range] = []
 
-    init(_ info: StanzaInfo, archive: ArchivedWAL, lineage: WALLineage) {
+    init(_ info: StanzaInfo, archive: ArchivedWAL, lineage: WALLineage, tests: RestoreTestRecord? = nil) {
         let newest = archive.segments.keys.filter(lineage.contains).map(lineage.number).max() ?? 0
         for backup in info.backups {
             let status: Status =
@@ -40,6 +41,8 @@ package struct BackupCatalog: Sendable, Hashable {
                     .previousVersion
                 } else if !lineage.contains(backup.stopSegment) {
                     .abandonedTimeline
+                } else if tests?.hasFailed(backup) == true {
+                    .failedTest
                 } else if !addRange(from: backup, archive, lineage, newestSegment: newest) {
                     .missingWAL
                 } else {

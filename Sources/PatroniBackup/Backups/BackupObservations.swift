@@ -52,6 +52,11 @@ struct BackupObservations: Sendable {
                 --set=\(latest.label)" to list the corrupt files.
                 """)
         }
+        if let latest, restoreTest?.hasFailed(latest) == true {
+            report.problems.append(
+                "Backup \(latest.label) has failed a restore test. Run \"patronictl backup\", and then \"patronictl restore --verify\"."
+            )
+        }
         addRestoreTest(every: schedule.settings.verifyEveryDays, to: &report, at: now)
         let age = latest.map { (now - $0.stopTime).roundedDescription }
         report.summary = age.map { "The latest backup is \($0) old." }

@@ -14,6 +14,7 @@ struct BackupSchedule: Sendable {
     var restoredTimeline: Timeline?
     /// Whether WAL is missing from the archive after the latest backup.
     var hasGap = false
+    var restoreTests: RestoreTestRecord?
 
     /// The backups from which the current timeline can be reached.
     var usable: [StanzaInfo.Backup] { backups.filter { lineage.contains($0.stopSegment) } }
@@ -33,8 +34,16 @@ struct BackupSchedule: Sendable {
         return full
     }
 
-    /// Whether a backup is needed regardless of the time of day.
-    var isBackupMissing: Bool { isUnprotected || base == nil }
+    /// The number of the latest full backups that have failed a restore test in a row. A failed differential backup
+    /// counts for its full backup, because the damage can be in either.
+    private var failedFullBackupCount: Int {
+        let failed = Set(backups.filter { restoreTests?.hasFailed($0) == true }.flatMap(\.requiredLabels))
+        return usable.filter { $0.type == .full }.reversed().prefix { failed.contains($0.label) }.count
+    }
+
+    /// Whether a backup is needed regardless of the time of day. If the replacement of a failed backup fails its test too,
+    /// the cause is probably elsewhere, and more backups would only fill the repository.
+    var isBackupMissing: Bool { isUnprotected || base == nil || failedFullBackupCount == 1 }
 
     func isDue(at now: WallTime) -> Bool {
         guard let slot = latestSlot(at: now) else { return false }
@@ -47,7 +56,7 @@ struct BackupSchedule: Sendable {
 
     /// Returns the type of the next backup. A request for a differential backup is honored only if it has a base.
     func type(requested: StanzaInfo.BackupType?, at now: WallTime) -> StanzaInfo.BackupType {
-        guard let base else { return .full }
+        guard let base, failedFullBackupCount == 0 else { return .full }
         // The tolerance keeps a full backup that started slightly late from postponing the next one by an interval.
         let tolerance = Self.hours(min(max(settings.intervalHours, 1), 24)) / 2
         return requested

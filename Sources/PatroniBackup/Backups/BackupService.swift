@@ -41,6 +41,10 @@ package actor BackupService {
     /// segment that PostgreSQL had not archived.
     private var verified: (label: String?, end: UInt64)?
 
+    private var assignedAt = Moment(nanoseconds: 0)
+    /// Whether a due backup waits for ``isFirstReplicaPending`` to become false.
+    private var isBackupPostponed = false
+
     package init(
         status: StatusHolder, logger: Logger, configuration: @escaping @Sendable () async -> AgentConfiguration
     ) {
@@ -80,8 +84,22 @@ package actor BackupService {
     private var monitorsArchiver: Bool { assignment?.role.monitorsArchiver == true }
     private var isPrimary: Bool { if case .primary? = assignment?.role { true } else { false } }
 
+    /// Whether a restore or a major upgrade has left the primary without a replica, and a clone is under way. A backup would
+    /// slow down that clone, on which redundancy and strictly synchronous commits depend.
+    private var isFirstReplicaPending: Bool {
+        guard let cluster, !cluster.currentPlans.isEmpty else { return false }
+        let replicas = cluster.members.filter { $0.name != status.current.name }
+        let timeline = status.current.server.running?.timeline
+        if replicas.contains(where: { $0.replicationState == "streaming" && $0.timeline == timeline }) { return false }
+        // The replicas need a moment to stop and to begin their clones.
+        return !replicas.isEmpty && time.now < assignedAt + status.current.settings.ttl
+            || replicas.contains { $0.state == .creatingReplica }
+    }
+
     /// Adapts to a new role or new settings, and starts the worker if it is due.
     private func update(_ member: AgentConfiguration) {
+        // The first read of the DCS shows whether this member belongs to the stanza's owner after all.
+        if member.backup.ownerID == BackupSettings.unverifiedOwnerID, cluster == nil { return }
         let new = member.backup.shared.map { _ in Assignment(role: role, member: member.backup) }
         if new != assignment {
             // A running backup survives a change of the schedule or the credentials.
@@ -92,10 +110,11 @@ package actor BackupService {
                 worker?.cancel()
                 finishJob(
                     BackupError("the backup was cancelled, because the member's role or the repository has changed"))
-                (observed, verified) = (BackupObservations(), nil)
+                (observed, verified, assignedAt) = (BackupObservations(), nil, time.now)
             }
             (assignment, backoff, nextRepositoryCheck, nextArchiverCheck) = (new, nil, time.now, time.now)
         }
+        if isBackupPostponed, !isFirstReplicaPending { (isBackupPostponed, nextRepositoryCheck) = (false, time.now) }
         guard let settings = member.backup.shared, worker == nil,
             time.now >= nextRepositoryCheck || job?.state == .waiting
         else { return }
@@ -160,6 +179,12 @@ package actor BackupService {
                 nextRepositoryCheck = min(nextRepositoryCheck, time.now + Self.retryInterval)
                 return
             }
+            if schedule.isBackupMissing, isFirstReplicaPending {
+                if !exchange(&isBackupPostponed, with: true) {
+                    log.info("postponing the backup until a replica has been cloned")
+                }
+                return
+            }
             job = Self.makeJob(.automatic)
         }
         if let obstacle = primary.archivingObstacle { return finishJob(obstacle) }
@@ -194,7 +219,7 @@ package actor BackupService {
         }
         var schedule = BackupSchedule(
             settings: stanza.settings, backups: info.backups(of: database), lineage: primary.lineage,
-            restoredTimeline: cluster?.restore?.switches.last?.timeline)
+            restoredTimeline: cluster?.restore?.switches.last?.timeline, restoreTests: restoreTest)
         let latest = schedule.usable.last
         var isVerified = false
         if let verified, verified.label == latest?.label {

@@ -148,8 +148,9 @@ struct MemberStanza: Sendable {
         let info = try await pgBackRest.info()
         let database = try currentDatabase(in: info)
         let archive = try await pgBackRest.archivedWAL(of: database)
+        let tests = try? await restoreTestRecord(in: database)
         if let primary = try? await PrimaryState(of: postgres), primary.systemIdentifier == database.systemIdentifier {
-            return BackupCatalog(info, archive: archive, lineage: primary.lineage)
+            return BackupCatalog(info, archive: archive, lineage: primary.lineage, tests: tests)
         }
         let timeline = archive.segments.keys.map(\.timeline).max() ?? Timeline(1)
         let history =
@@ -157,7 +158,7 @@ struct MemberStanza: Sendable {
         let size = await offPool { try? WALDirectory(walDirectory, timelines: []).segmentSize }
         let lineage = WALLineage(
             timeline: timeline, history: history ?? TimelineHistory(rows: []), segmentSize: size ?? 16 << 20)
-        return BackupCatalog(info, archive: archive, lineage: lineage)
+        return BackupCatalog(info, archive: archive, lineage: lineage, tests: tests)
     }
 }
 

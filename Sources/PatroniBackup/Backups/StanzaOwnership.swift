@@ -28,6 +28,9 @@ struct StanzaOwnership: Sendable {
 
     func claim() async throws(BackupError) {
         guard let id, stanza.configuration != nil else { return }
+        if id == BackupSettings.unverifiedOwnerID {
+            throw BackupError("cannot claim the stanza without an ID for this cluster", hint: "Upgrade patronictl.")
+        }
         let cluster = "\(stanza.scope) on \(SystemInfo.hostName)"
         try await stanza.pgBackRest.write(
             ["id": .string(id), "cluster": .string(cluster)], to: .owner, workDirectory: stanza.workDirectory)
@@ -39,13 +42,15 @@ struct StanzaOwnership: Sendable {
     func verify(_ database: StanzaInfo.Database) async throws(BackupError) -> Bool {
         if stanza.configuration == nil { return true }
         let owner = try await recordedOwner(of: database)
-        if let owner, owner.id != id {
+        if id == BackupSettings.unverifiedOwnerID || owner != nil && owner?.id != id {
             try await suspendArchiving()
-            throw .stanzaHasOtherOwner(stanza.settings.stanza, owner: owner.cluster)
+            throw .stanzaHasOtherOwner(stanza.settings.stanza, owner: owner?.cluster)
         }
         try await changeStopFile { [stopFile] () throws(FileError) in
             if (try? FileReading.text(stopFile)) == Self.stopFileText { try DurableFile.remove(stopFile) }
         }
+        // A full volume must not prevent archiving. The next verification repeats the write.
+        await offPool { try? OwnershipProof(of: stanza.settings, ownerID: id, in: stanza.workDirectory)?.write() }
         return owner != nil
     }
 

@@ -119,7 +119,9 @@ struct StanzaSetup: Sendable {
         let (current, proposed) = (member.backup.shared, stanza.settings)
         if proposed.repository == nil { return }
         let owner = try await StanzaOwnership(stanza: stanza, id: ownerID).recordedOwner(of: database)
-        let isInUse = current?.repository == proposed.repository && current?.stanza == proposed.stanza
+        let isInUse =
+            current?.repository == proposed.repository && current?.stanza == proposed.stanza
+            && member.backup.ownerID != BackupSettings.unverifiedOwnerID
         if isInUse, owner == nil || owner?.id == ownerID { return }
         let lineage = primary.lineage
         let archive = try await stanza.pgBackRest.archivedWAL(of: database)

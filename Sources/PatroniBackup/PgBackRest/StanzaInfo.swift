@@ -33,6 +33,10 @@ package struct StanzaInfo: Sendable, Hashable {
         package var storedSize: ByteCount
         /// Whether pgBackRest found pages with invalid checksums.
         package var hasPageErrors: Bool
+        /// The labels of the earlier backups whose files this one uses.
+        var references: [String] = []
+
+        var requiredLabels: [String] { references + [label] }
     }
 
     /// Oldest first. Empty if the stanza does not exist.
@@ -112,6 +116,7 @@ extension StanzaInfo.Backup {
             stopLSN: json["lsn"]?["stop"]?.string.flatMap { LSN($0) },
             databaseSize: ByteCount(json["info"]?["size"]?.int ?? 0),
             storedSize: ByteCount(json["info"]?["repository"]?["delta"]?.int ?? 0),
-            hasPageErrors: json["error"]?.bool ?? false)
+            hasPageErrors: json["error"]?.bool ?? false,
+            references: json["reference"]?.array?.compactMap(\.string) ?? [])
     }
 }

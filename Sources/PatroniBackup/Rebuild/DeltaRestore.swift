@@ -10,21 +10,34 @@ import PatroniSupport
 import SystemPackage
 
 struct DeltaRestore: Sendable {
-    private enum Failure: Error {
+    enum Failure: Error {
         /// A base backup would fail too, so the existing files are kept.
         case sourceUnavailable(String)
         /// Another attempt would have the same result.
         case unsuitable(String)
-        /// The attempt has failed at this percentage.
-        case interrupted(String, percentage: Int)
+        case interrupted(String)
+
+        /// Runs a step that uses the repository.
+        static func retrying<Value>(_ body: () async throws(BackupError) -> Value) async throws(Failure) -> Value {
+            do throws(BackupError) { return try await body() } catch { throw .interrupted(error.finding.text) }
+        }
+    }
+
+    /// Everything that is determined before a file is changed.
+    private struct Preparation {
+        var repository: RebuildRepository
+        var backup: StanzaInfo.Backup
+        var replay: ReplayTarget
+        var files: SourceFiles
+        var target: DeltaRestoreTarget
     }
 
     let server: LocalServer
     let member: MemberBackupSettings
     let settings: BackupSettings
+    /// The server that would provide a base backup.
     let address: ServerAddress
-    /// The position after which this member has failed to fetch WAL from the repository.
-    let unreadableWAL: LSN?
+    let choice: BackupChoice
     let progress: RebuildTracker
     let time: any TimeSource
     let log: Logger
@@ -32,8 +45,6 @@ struct DeltaRestore: Sendable {
     /// The number of consecutive attempts that can fail without getting further.
     private static let maximumAttempts = 3
     private static let retryDelay = Duration.seconds(5)
-    /// A backup is used if the WAL since its start is smaller than the database, or than this size.
-    private static let acceptedWALBytes: UInt64 = 512 << 20
 
     /// Returns false if a base backup has to be taken instead. The data directory must be empty or incomplete.
     func run() async throws(JobFailure) -> Bool {
@@ -48,12 +59,13 @@ struct DeltaRestore: Sendable {
                 switch error {
                 case .sourceUnavailable(let reason): throw JobFailure("could not create the replica: \(reason)")
                 case .unsuitable(let reason):
-                    log.info("taking a base backup instead of restoring a backup: \(reason)")
+                    announce("taking a base backup instead of restoring a backup: \(reason)")
                     return false
-                case .interrupted(let reason, let percentage):
+                case .interrupted(let reason):
+                    let percentage = progress.progress?.percentage ?? 0
                     (attempts, furthest) = percentage > furthest ? (1, percentage) : (attempts + 1, furthest)
                     guard attempts < Self.maximumAttempts else {
-                        log.warning("could not restore a backup, taking a base backup instead: \(reason)")
+                        announce("could not restore a backup, taking a base backup instead: \(reason)", level: .warning)
                         return false
                     }
                     log.warning("could not restore a backup, will retry: \(reason)")
@@ -63,19 +75,42 @@ struct DeltaRestore: Sendable {
         }
     }
 
-    private func attempt() async throws(Failure) {
-        let source: UpstreamServer
-        do throws(SQLError) {
-            source = try await UpstreamServer(server.settings.replicationConnection(to: address), time: time)
-        } catch { throw .sourceUnavailable("could not query \(address): \(error)") }
-        let repository = try await retryable { () throws(BackupError) in
-            try await RebuildRepository(settings, of: server, member, source: source)
+    /// Returns why no restore can begin now, or nil.
+    func findObstacle() async -> String? {
+        do throws(Failure) { _ = try await prepare() } catch {
+            switch error {
+            case .sourceUnavailable(let reason), .unsuitable(let reason), .interrupted(let reason): return reason
+            }
         }
-        let backup = try await chooseBackup(in: repository, source)
-        let locations = try await retryable { () throws(BackupError) in
+        return nil
+    }
+
+    private func announce(_ method: String, level: Logger.Level = .info) {
+        log.log(level: level, "\(method)")
+        progress.method = Redaction.redactText(method)
+    }
+
+    private func prepare() async throws(Failure) -> Preparation {
+        // Until its promotion is complete, a leader reports the timeline of its predecessor.
+        guard choice.plan.leader?.role == .primary, let endpoint = choice.plan.leader?.endpoint else {
+            throw .unsuitable("the leader is not running as the primary yet")
+        }
+        let leader: UpstreamServer
+        do throws(SQLError) {
+            leader = try await UpstreamServer(
+                server.settings.replicationConnection(to: ServerAddress(endpoint)), time: time)
+        } catch {
+            let reason = "could not query \(ServerAddress(endpoint)): \(error)"
+            throw endpoint == choice.plan.source?.endpoint ? .sourceUnavailable(reason) : .unsuitable(reason)
+        }
+        let repository = try await Failure.retrying { () throws(BackupError) in
+            try await RebuildRepository(settings, of: server, member, source: leader)
+        }
+        let backup = try await choice.backup(in: repository, leader: leader)
+        let locations = try await Failure.retrying { () throws(BackupError) in
             try await repository.pgBackRest.tablespaces(inBackup: backup.label)
         }
-        var files: SourceFiles
+        let files: SourceFiles
         do throws(SQLError) { files = try await SourceFiles(of: address, for: server, time: time) } catch {
             throw .unsuitable("could not read the configuration files of \(address): \(error)")
         }
@@ -83,53 +118,30 @@ struct DeltaRestore: Sendable {
         guard files.tablespaces.isSubset(of: locations.keys) else {
             throw .unsuitable("a tablespace has been created since backup \(backup.label)")
         }
-        let target = try await changeFiles { () throws(JobFailure) in
-            let target = try DeltaRestoreTarget(of: server, locations: locations)
-            try target.prepare()
-            return target
-        }
-        log.info("restoring backup \(backup.label), keeping the files that match it")
-        progress.begin(.restore)
-        try await retryable { () throws(BackupError) in try await restore(backup, from: repository, into: target) }
-        // A restore can take hours. If the source is unreachable now, the files that were read before still apply.
-        files = (try? await SourceFiles(of: address, for: server, time: time)) ?? files
-        try await changeFiles { [files] () throws(JobFailure) in try target.complete(with: files) }
-        log.info("replica has been created from backup \(backup.label)")
-        progress.begin(.fetchWAL)
+        return Preparation(
+            repository: repository, backup: backup,
+            replay: ReplayTarget(from: repository.start(of: backup), to: leader.position, on: leader.timeline),
+            files: files,
+            target: try await accessFiles { () throws(JobFailure) in
+                try DeltaRestoreTarget(of: server, locations: locations)
+            })
     }
 
-    /// Returns the newest backup after which the archive and the source have all WAL between them.
-    private func chooseBackup(in repository: RebuildRepository, _ source: UpstreamServer) async throws(Failure)
-        -> StanzaInfo.Backup
-    {
-        guard let backup = repository.backups.last(where: { !$0.hasPageErrors }) else {
-            throw .unsuitable("the repository has no intact backup of the current timeline")
+    private func attempt() async throws(Failure) {
+        let prepared = try await prepare()
+        let (backup, target) = (prepared.backup, prepared.target)
+        try await accessFiles { () throws(JobFailure) in try target.prepare() }
+        announce("restoring backup \(backup.label), keeping the files that match it: \(choice.justification)")
+        progress.begin(.restore)
+        try await Failure.retrying { () throws(BackupError) in
+            try await restore(backup, from: prepared.repository, into: target)
         }
-        let lineage = repository.lineage
-        let start = lineage.number(of: backup.startSegment) * lineage.segmentSize
-        if let unreadableWAL, start <= unreadableWAL.rawValue {
-            throw .unsuitable("the WAL after backup \(backup.label) could not be read from the repository")
+        // A restore can take hours. If the source is unreachable now, the files that were read before still apply.
+        let files = (try? await SourceFiles(of: address, for: server, time: time)) ?? prepared.files
+        try await accessFiles { () throws(JobFailure) in try target.complete(with: files, replayingTo: prepared.replay)
         }
-        let walBytes = LSN(start).lag(behind: source.position)
-        guard walBytes.bytes <= max(backup.databaseSize.bytes, Int64(Self.acceptedWALBytes)) else {
-            throw .unsuitable(
-                "the WAL since backup \(backup.label) (\(walBytes.humanReadable)) is larger than the database")
-        }
-        let archive = try await retryable { () throws(BackupError) in
-            try await repository.pgBackRest.archivedWAL(of: repository.database)
-        }
-        let last = lineage.lastConsecutiveSegment(from: backup.startSegment, in: archive).map(lineage.number)
-        guard let last, last >= lineage.number(of: backup.stopSegment) else {
-            throw .unsuitable("the WAL of backup \(backup.label) is not in the repository")
-        }
-        let next = lineage.segment(last + 1)
-        if case .walRemoved = await source.streamingObstacle(atSegment: last + 1, on: next.timeline) {
-            // The segment might have been archived and removed since the listing.
-            guard (try? await repository.pgBackRest.hasArchived([next], in: repository.database)) == true else {
-                throw .unsuitable("WAL segment \(next) is neither in the repository nor on \(address)")
-            }
-        }
-        return backup
+        log.info("replica has been created from backup \(backup.label)")
+        progress.begin(.fetchWAL)
     }
 
     private func restore(
@@ -143,7 +155,8 @@ struct DeltaRestore: Sendable {
                 walDirectory: target.walDirectory)
             + ["--delta", "--recovery-option=\(DeltaRestoreTarget.unfinishedSetting)=on"]
         try await repository.pgBackRest.run("restore", arguments, by: .distantFuture) { progress.record($0, of: 100) }
-        // Like a base backup, the data directory gets the WAL that makes it consistent.
+        // Like a base backup, the data directory gets its timeline history and the WAL that makes it consistent.
+        try await repository.fetchHistory(of: backup.startSegment.timeline)
         let (first, last) = (
             repository.lineage.number(of: backup.startSegment), repository.lineage.number(of: backup.stopSegment)
         )
@@ -152,13 +165,7 @@ struct DeltaRestore: Sendable {
         }
     }
 
-    private func retryable<Value>(_ body: () async throws(BackupError) -> Value) async throws(Failure) -> Value {
-        do throws(BackupError) { return try await body() } catch {
-            throw .interrupted(error.finding.text, percentage: progress.progress?.percentage ?? 0)
-        }
-    }
-
-    private func changeFiles<Value: Sendable>(_ body: @escaping @Sendable () throws(JobFailure) -> Value)
+    private func accessFiles<Value: Sendable>(_ body: @escaping @Sendable () throws(JobFailure) -> Value)
         async throws(Failure) -> Value
     {
         if let reason = JobToken.current.reasonToAbort(at: time.now) { throw .sourceUnavailable(reason) }

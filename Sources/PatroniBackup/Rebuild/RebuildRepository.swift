@@ -16,6 +16,7 @@ struct RebuildRepository: Sendable {
     let lineage: WALLineage
 
     private let dataDirectory: FilePath
+    private let stanza: MemberStanza
 
     /// The number of `archive-get` processes that run at once.
     static let parallelFetches: UInt64 = 4
@@ -24,6 +25,8 @@ struct RebuildRepository: Sendable {
         async throws(BackupError)
     {
         var stanza = try MemberStanza(settings, scope: server.scope, postgres: server.settings, member: member)
+        // A restore clears the spool directory, and only the user postgres can access the default one.
+        stanza.pgBackRest.environment["PGBACKREST_SPOOL_PATH"] = stanza.workDirectory.appending("rebuild-spool").string
         // Asynchronous mode works only for PostgreSQL's own requests.
         pgBackRest = stanza.pgBackRest.archivingSynchronously
         stanza.pgBackRest.environment = PgBackRest.failFastEnvironment
@@ -37,8 +40,15 @@ struct RebuildRepository: Sendable {
         try await ownership.verify(database)
         let lineage = WALLineage(timeline: source.timeline, history: source.history, segmentSize: source.segmentSize)
         backups = info.backups(of: database).filter { lineage.contains($0.stopSegment) }
-        (self.lineage, dataDirectory) = (lineage, server.settings.dataDirectory)
+        (self.lineage, dataDirectory, self.stanza) = (lineage, server.settings.dataDirectory, stanza)
     }
+
+    func start(of backup: StanzaInfo.Backup) -> LSN {
+        LSN(lineage.number(of: backup.startSegment) * lineage.segmentSize)
+    }
+
+    /// Returns nil if the record is not kept or cannot be read.
+    func readRestoreTests() async -> RestoreTestRecord? { try? await stanza.restoreTestRecord(in: database) }
 
     /// Copies the segments to `pg_wal`, in order. A local segment is replaced only if its WAL before `replayed` equals
     /// the archived WAL, so that a diverged replica keeps its own.
@@ -46,7 +56,11 @@ struct RebuildRepository: Sendable {
         async throws(BackupError)
     {
         let downloads = numbers.map { number in
-            Task { await Result.of { () async throws(BackupError) in try await download(number) } }
+            Task {
+                await Result.of { () async throws(BackupError) in
+                    try await download(lineage.segment(number).description, to: temporaryFile(number))
+                }
+            }
         }
         var failure: BackupError?
         for (number, download) in zip(numbers, downloads) {
@@ -66,18 +80,27 @@ struct RebuildRepository: Sendable {
         if let failure { throw failure }
     }
 
+    /// Copies a timeline's history file to `pg_wal` of an incomplete data directory. A promotion without it would
+    /// write a history that lacks the earlier timelines.
+    func fetchHistory(of timeline: Timeline) async throws(BackupError) {
+        guard timeline > Timeline(1) else { return }
+        let file = HistoryFile.path(of: timeline, in: dataDirectory.appending("pg_wal"))
+        let fetched = file.parent.appending("xlogtemp.\(file.fileName)")
+        try await download(file.fileName, to: fetched)
+        try await offPool { () throws(BackupError) in try installArchivedFile(fetched, at: file) }
+    }
+
     /// PostgreSQL and the agent remove files with this prefix as leftovers.
     private func temporaryFile(_ number: UInt64) -> FilePath {
         dataDirectory.appending("pg_wal/xlogtemp.\(lineage.segment(number))")
     }
 
-    private func download(_ number: UInt64) async throws(BackupError) {
-        let name = lineage.segment(number)
+    private func download(_ name: String, to file: FilePath) async throws(BackupError) {
         do {
             try await pgBackRest.run(
-                "archive-get", ["--pg1-path=\(dataDirectory)", name.description, temporaryFile(number).string])
+                "archive-get", ["--pg1-path=\(dataDirectory)", name, file.string])
         } catch  where error.exitStatus == 1 {
-            throw BackupError("WAL segment \(name) is not in the backup repository", exitStatus: 1)
+            throw BackupError("WAL file \(name) is not in the backup repository", exitStatus: 1)
         }
     }
 
@@ -90,10 +113,14 @@ struct RebuildRepository: Sendable {
         {
             throw BackupError("WAL segment \(name) in the backup repository differs from the local one", exitStatus: 1)
         }
+        try installArchivedFile(fetched, at: segment)
+    }
+
+    private func installArchivedFile(_ fetched: FilePath, at file: FilePath) throws(BackupError) {
         do throws(FileError) {
             try DurableFile.sync(fetched)
-            try DurableFile.move(fetched, to: segment)
-            let status = fetched.parent.appending("archive_status/\(name).done")
+            try DurableFile.move(fetched, to: file)
+            let status = fetched.parent.appending("archive_status/\(file.fileName).done")
             try AtomicFile.write(status, "", mode: GroupAccess.fileMode(in: dataDirectory))
         } catch { throw BackupError("\(error)") }
     }

@@ -44,13 +44,26 @@ package final class ReplicaRebuilder {
         return member.shared.map { ($0, member) }
     }
 
-    package func restoreBackup(for server: LocalServer, source: ServerAddress) async throws(JobFailure) -> Bool {
-        guard let (settings, member) = backup else { return false }
-        return try await DeltaRestore(
-            server: server, member: member, settings: settings, address: source, unreadableWAL: unreadableWAL,
-            progress: base.rebuildProgress,
-            time: time, log: base.log
-        ).run()
+    package func restoreBackup(for server: LocalServer, _ plan: ClonePlan) async throws(JobFailure) -> Bool {
+        try await deltaRestore(for: server, plan)?.run() ?? false
+    }
+
+    package func restoreObstacle(for server: LocalServer, _ plan: ClonePlan) async -> String? {
+        guard let restore = deltaRestore(for: server, plan) else {
+            return "backups are not set up, or this is a standby cluster"
+        }
+        return await restore.findObstacle()
+    }
+
+    private func deltaRestore(for server: LocalServer, _ plan: ClonePlan) -> DeltaRestore? {
+        guard let (settings, member) = backup, let source = plan.source?.endpoint else { return nil }
+        let failed = base.backupReplay.failedTarget.flatMap { $0.timeline == plan.leader?.timeline ? $0.end : nil }
+        let choice = BackupChoice(
+            plan: plan, isPaused: base.instance.cluster.isPaused,
+            unreachableLSN: [unreadableWAL, failed].compactMap(\.self).max())
+        return DeltaRestore(
+            server: server, member: member, settings: settings, address: ServerAddress(source), choice: choice,
+            progress: base.rebuildProgress, time: time, log: base.log)
     }
 
     package func reinterpret(_ obstacle: StreamingFailure) -> StreamingFailure? {
@@ -98,6 +111,7 @@ package final class ReplicaRebuilder {
                 if error != failure { base.log.warning("could not fetch missing WAL: \(error)") }
                 failure = base.tracker.isRunning ? error : nil
                 if failure != nil, error.exitStatus != 1 { unreadableWAL = position }
+                if failure != nil { base.backupReplay.recordFailure(error.message) }
                 return
             }
         }

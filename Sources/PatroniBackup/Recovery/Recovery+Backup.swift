@@ -27,7 +27,9 @@ extension Recovery {
                 }
                 let hint =
                     "If the backup is damaged, run \"patronictl backup --type full\": differential backups depend on it."
-                guard let next = remaining.popFirst() else { throw BackupError(error.message, hint: hint) }
+                guard let next = remaining.popFirst() else {
+                    throw BackupError(error.message, hint: hint).attributed(toBackup: current.backupLabel)
+                }
                 progress("WARNING: could not restore backup \(current.backupLabel): \(error.message). \(hint)")
                 current = next
                 current.repositoryKey = plan.repositoryKey
@@ -76,10 +78,20 @@ extension PgBackRest {
             + tablespaces.map { "--tablespace-map=\($0.key)=\($0.value)" }
     }
 
+    /// Whether an operator has taken the backup with the option `backup-standby`.
+    func wasReadFromReplica(backup label: String) async throws(BackupError) -> Bool {
+        let manifest = try await readManifest(of: label)
+        return await offPool { manifest.splitAtLineFeeds().contains("option-backup-standby=true") }
+    }
+
+    private func readManifest(of label: String) async throws(BackupError) -> String {
+        try await run("repo-get", ["backup/\(stanza)/\(label)/backup.manifest"])
+    }
+
     /// Returns the location of each tablespace, keyed by OID. It reads the backup's manifest, because `pgbackrest info`
     /// reports tablespaces as JSON only since release 2.41.
     func tablespaces(inBackup label: String) async throws(BackupError) -> [String: String] {
-        let manifest = try await run("repo-get", ["backup/\(stanza)/\(label)/backup.manifest"])
+        let manifest = try await readManifest(of: label)
         let section = await offPool { manifest.splitAtLineFeeds().drop { $0 != "[backup:target]" } }
         var damaged = BackupError("could not parse the manifest of backup \(label)")
         damaged.isDamagedBackup = true

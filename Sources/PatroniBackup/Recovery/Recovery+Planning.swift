@@ -54,7 +54,8 @@ extension Recovery {
                         from: source, primary: primary)
                 } catch { errors.append(error.attributed(to: source)) }
             }
-            throw BackupError(errors.map(\.message).joined(separator: "; "), hint: errors.first?.hint)
+            throw BackupError(errors.map(\.message).joined(separator: "; "), hint: errors.first?.hint).attributed(
+                toBackup: errors.first?.failedBackup)
         }
         await removePlanningFiles()
         return try result.get()
@@ -108,7 +109,7 @@ extension Recovery {
         if !usesFallbacks { plan.fallbacks = nil }
         (plan.repositoryKey, plan.acceptedInvalidDatabases) = (source.repositoryKey, flush?.invalidDatabases)
         do throws(BackupError) { plan.tablespaces = try await source.tablespaces(inBackup: plan.backupLabel) } catch {
-            if plan.fallbacks?.isEmpty != false { throw error }
+            if plan.fallbacks?.isEmpty != false { throw error.attributed(toBackup: plan.backupLabel) }
             plan.notices.append("WARNING: an older backup will be used if this error persists: \(error.message)")
         }
         if let liveDataDirectory {

@@ -78,7 +78,7 @@ package struct Recovery: Sendable {
                 hint: "Choose a time before the statement began, or after it committed.")
         }
         return RecoveryResult(
-            timeline: timeline, forkLSN: fork,
+            backupLabel: plan.backupLabel, timeline: timeline, forkLSN: fork,
             lastTransaction: preferred.lastTransaction ?? last.flatMap { WallTime(text: String($0)) },
             databases: try await server.query(
                 "SELECT datname::text FROM pg_catalog.pg_database WHERE datallowconn AND datconnlimit > -2 ORDER BY 1"),
@@ -196,7 +196,9 @@ package struct Recovery: Sendable {
     ) async throws(BackupError) {
         try await tablespaces.setLinks(writable: false)
         do throws(BackupError) { try await replayWithRetries(plan, with: server, progress) } catch {
-            guard error.message.contains("Tablespace/CREATE") else { throw error }
+            guard error.message.contains("Tablespace/CREATE") else {
+                throw error.attributed(toBackup: plan.backupLabel)
+            }
             try await allowTablespaceCreation(in: plan)
             try await replayWithRetries(plan, with: server, progress)
         }

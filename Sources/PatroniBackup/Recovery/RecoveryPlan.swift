@@ -67,6 +67,7 @@ package struct RecoveryResult: Sendable, Hashable {
     static let invalidDatabasesQuery =
         "SELECT datname::text FROM pg_catalog.pg_database WHERE datconnlimit = -2 ORDER BY 1"
 
+    package var backupLabel: String
     /// The new timeline of the recovered data directory.
     package var timeline: Timeline
     /// The LSN at which the new timeline begins.
@@ -79,6 +80,14 @@ package struct RecoveryResult: Sendable, Hashable {
     package var invalidDatabases: [String]
     /// The values of ``RecoveryServer/recordedParameters`` on the source at the stop point.
     package var sourceParameters: [String: String]
+
+    /// The `max_connections` with which a server without workers and WAL senders has as large a lock table as the source.
+    var equivalentConnectionLimit: Int {
+        ["max_connections", "max_worker_processes", "max_wal_senders"].compactMap {
+            sourceParameters[$0].flatMap { Int($0) }
+        }
+        .reduce(0, +)
+    }
 
     package var summary: String {
         let last = lastTransaction.map { "The last transaction ended at \($0.iso8601(separator: " "))." }

@@ -4,18 +4,30 @@ import PatroniClusterModel
 import PatroniSupport
 
 extension RecoveryPlanner {
-    /// Returns the newest restore point with this name.
+    /// Returns the restore point with this name that was created last. A higher timeline can begin with older WAL, so
+    /// the other branches are searched too.
     mutating func findRestorePoint(_ name: String, along only: WALLineage?) async throws(BackupError) -> (
         timeline: Timeline, lsn: LSN, time: WallTime
     ) {
         let segments = archive.segments.keys.filter { only?.contains($0) ?? (tree.history(of: $0.timeline) != nil) }
+        var newest: (lineage: WALLineage, lsn: LSN, time: WallTime)?
         for segment in segments.sorted(by: { $0.description > $1.description }) {
+            // The margin allows for the clock of the repository.
+            if let newest, let archived = archive.segments[segment],
+                newest.lineage.contains(segment) || archived + .seconds(3600) < newest.time
+            {
+                continue
+            }
             let lineage = if let only { only } else { try lineage(of: segment.timeline) }
-            for event in try await events(in: segment, along: lineage).reversed() {
-                if case .restorePoint(name, let time) = event.kind { return (lineage.timeline, event.lsn, time) }
+            for event in try await events(in: segment, along: lineage) {
+                guard case .restorePoint(name, let time) = event.kind, newest.map({ $0.time < time }) ?? true else {
+                    continue
+                }
+                newest = (lineage, event.lsn, time)
             }
         }
-        throw BackupError("could not find \(RestoreTarget.name(name)) in the archive")
+        guard let newest else { throw BackupError("could not find \(RestoreTarget.name(name)) in the archive") }
+        return (newest.lineage.timeline, newest.lsn, newest.time)
     }
 
     /// Returns the newest commit of this transaction or subtransaction. Each branch assigns the same IDs again.

@@ -37,6 +37,8 @@ package struct RecoveryServer: Sendable {
         "hot_standby": "off",
         // With an empty command, the files of the new timeline stay queued for the cluster's own archiver.
         "archive_mode": "on", "archive_command": "",
+        // libpq rejects this value, so Citus cannot connect to the live nodes in `pg_dist_node`.
+        "citus.node_conninfo": "sslmode=no-connections-from-a-restored-copy",
         // The replay needs one entry for each replication origin.
         "max_replication_slots": "1000",
         // Disabling these would discard the commit timestamps and prevent pg_rewind.

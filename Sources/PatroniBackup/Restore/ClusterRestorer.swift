@@ -24,14 +24,12 @@ package final class ClusterRestorer {
     private var isBusy = false
     /// The control file of the live data when the swap was prepared. The preparation is stale once the file changes.
     private var controlAtPreparation: ControlData?
+    /// The room that has proved too small for a base backup of the data that was restored to `timeline`.
+    private var exhaustedSpace: (timeline: Timeline, capacity: Int64)?
 
     package init(_ base: BaseComponents) {
-        instance = base.instance
-        tracker = base.tracker
-        connections = base.connections
-        writer = base.writer
-        time = base.time
-        log = base.log
+        (instance, tracker, connections, writer) = (base.instance, base.tracker, base.connections, base.writer)
+        (time, log) = (base.time, base.log)
     }
 
     private func readLayout() async -> UpgradeLayout {
@@ -105,15 +103,18 @@ package final class ClusterRestorer {
                 try await runFileOperation { () throws(FileError) in try files.requireReadableAuxiliaryFiles() }
             }
             if asLeader {
-                report.findings = try await exclusively { layout throws(JobFailure) in
+                (report.findings, report.restoredBytes) = try await exclusively { layout throws(JobFailure) in
                     let staging = try await staging(plan, backup, in: layout)
-                    let steps = try await runBackupOperation { () throws(BackupError) in try await staging.describe() }
+                    let (steps, bytes) = try await runBackupOperation { () throws(BackupError) in
+                        try await staging.describe()
+                    }
                     let notice = await staging.unloggedTablesNotice().map { [Finding(.notice, $0)] } ?? []
-                    return steps.map { Finding(.ok, $0) } + notice
+                    return (steps.map { Finding(.ok, $0) } + notice, bytes)
                 }
             } else {
-                let decision = try await ReplicaSpace(for: plan.request, in: await readLayout())
-                report.hasSpaceForBothClusters = decision.obstacle == nil
+                let decision = try await ReplicaSpace(
+                    for: plan.request, bytes: plan.restoredBytes, in: await readLayout())
+                (report.hasSpaceForBothClusters, report.restoredBytes) = (decision.obstacle == nil, decision.capacity)
                 report.findings.append(decision.finding)
             }
         } catch { report.addFinding(.blocking, error.explanation) }
@@ -129,7 +130,9 @@ package final class ClusterRestorer {
             let staging = try await staging(plan, backup, in: layout)
             try await createWorkspace(in: layout)
             let (data, summary) = try await runBackupOperation { () throws(BackupError) in
-                try await staging.stage(on: timeline, progress: progress)
+                var staged = try await staging.stage(on: timeline, progress: progress)
+                staged.data.bytes = try await staging.measure(staged.data)
+                return staged
             }
             guard
                 try await readControl(in: layout.dataDirectory.parent.appending(data.directory)).systemIdentifier
@@ -181,6 +184,7 @@ package final class ClusterRestorer {
             }
             let staged = try await prepareSwap(in: layout, control)
             var committed = plan
+            committed.restoredBytes = staged.bytes
             committed.commit(
                 ClusterRestore.Switch(
                     plan.request, at: time.wallTime, timeline: staged.timeline, previousTimeline: timeline,
@@ -203,7 +207,12 @@ package final class ClusterRestorer {
         }
         return try await exclusively { layout throws(JobFailure) in
             try await discard(in: layout)
-            let space = try await ReplicaSpace(for: last.request, in: layout)
+            if await offPool({ PreviousData.isExpendable(in: layout) }) { return false }
+            var bytes = plan.restoredBytes
+            if let exhaustedSpace, exhaustedSpace.timeline == last.timeline {
+                bytes = exhaustedSpace.capacity / 10 * 11
+            }
+            let space = try await ReplicaSpace(for: last.request, bytes: bytes, in: layout)
             if let obstacle = space.obstacle {
                 if deletion == .requestedByOperator { return false }
                 throw JobFailure(
@@ -228,6 +237,9 @@ package final class ClusterRestorer {
             } catch {
                 // The separate task frees the disk space even if the job has been cancelled.
                 _ = await Task { try await discard(in: layout) }.result
+                guard FullVolume.isOutOfSpaceError(in: error.explanation) else { throw error }
+                exhaustedSpace = (last.timeline, space.capacity)
+                if deletion == .requestedByOperator { return false }
                 throw error
             }
             try await runFileOperation { () throws(FileError) in
@@ -341,11 +353,6 @@ package final class ClusterRestorer {
     }
 
     // MARK: The previous data
-
-    package func hasPreviousTablespaceFiles() async -> Bool {
-        let layout = await readLayout()
-        return await offPool { (try? PreviousData.all(in: layout))?.contains(where: \.hasTablespaceFiles) == true }
-    }
 
     package func listPreviousData() async -> PrecheckReport {
         let layout = await readLayout()

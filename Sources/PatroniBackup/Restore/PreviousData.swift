@@ -1,6 +1,7 @@
 // The data directories that restores have replaced. All functions block.
 
 import PatroniClusterModel
+import PatroniConfiguration
 import PatroniMajorUpgrade
 import PatroniPlatform
 import PatroniPostgres
@@ -42,6 +43,16 @@ struct PreviousData: Sendable, Hashable {
         }
         let timeline = followed.reduce(control.newestTimeline ?? Timeline(1), max)
         return layout.unusedSibling(infix + timeline.description).fileName
+    }
+
+    /// Whether the data directory is only an old backup that a replica creation method has just restored, and a base backup
+    /// can take its place.
+    static func isExpendable(in layout: UpgradeLayout) -> Bool {
+        let data = layout.dataDirectory
+        return FileReading.exists(AgentFile.unconfirmedClone.path(in: data))
+            && FileReading.exists(data.appending("backup_label"))
+            && !FileReading.exists(data.appending("postmaster.opts"))
+            && (try? all(in: layout))?.contains(where: \.hasTablespaceFiles) == false
     }
 
     func isNamed(after timeline: Timeline) -> Bool { path.fileName.hasSuffix(Self.infix + timeline.description) }

@@ -14,15 +14,22 @@ struct ReplicaSpace: Sendable {
     /// contains all of its commits.
     private(set) var dataToDelete: PreviousData?
 
-    init(for request: RestoreRequest, in layout: UpgradeLayout) async throws(JobFailure) {
-        (obstacle, dataToDelete) = try await runFileOperation { () throws(FileError) -> (Finding?, PreviousData?) in
-            if let obstacle = RestoreWorkspace(layout).replacementObstacle { return (obstacle, nil) }
-            guard let shortage = try StagedBaseBackup.spaceShortage(in: layout) else { return (nil, nil) }
+    /// See ``StagingSpace/capacity``.
+    private(set) var capacity: Int64 = 0
+
+    /// `bytes` is the size of the restored databases, or nil to assume that of the current ones.
+    init(for request: RestoreRequest, bytes: Int64?, in layout: UpgradeLayout) async throws(JobFailure) {
+        (obstacle, dataToDelete, capacity) = try await runFileOperation {
+            () throws(FileError) -> (Finding?, PreviousData?, Int64) in
+            if let obstacle = RestoreWorkspace(layout).replacementObstacle { return (obstacle, nil, 0) }
+            let space = try StagingSpace(in: layout)
+            guard let shortage = space.shortage(forDatabaseBytes: bytes) else { return (nil, nil, space.capacity) }
             guard request.target == nil, let timeline = request.timeline,
                 let previous = try PreviousData.all(in: layout).first(where: { $0.isNamed(after: timeline) }),
-                try StagedBaseBackup.spaceShortage(in: layout, replacing: previous.path) == nil
-            else { return (shortage, nil) }
-            return (nil, previous)
+                case let larger = try StagingSpace(in: layout, replacing: previous.path),
+                larger.shortage(forDatabaseBytes: bytes) == nil
+            else { return (shortage, nil, space.capacity) }
+            return (nil, previous, larger.capacity)
         }
     }
 

@@ -38,16 +38,33 @@ struct RestoreStaging: Sendable {
         return (try? await repository.info())?.currentDatabase != nil
     }
 
-    /// Returns the steps that ``stage(on:progress:)`` would take, or throws the reason why it would fail.
-    func describe() async throws(BackupError) -> [String] {
-        if let target = plan.request.target { return try await planRecovery(to: target).summary }
+    /// Returns the steps that ``stage(on:progress:)`` would take and the size of the data that it starts from, or throws the
+    /// reason why it would fail.
+    func describe() async throws(BackupError) -> (steps: [String], bytes: Int64?) {
+        if let target = plan.request.target {
+            let recovery = try await planRecovery(to: target)
+            return (recovery.summary, recovery.size.bytes)
+        }
         let (restore, previous) = try await undoSource()
-        let step = "use \"\(previous.path)\", with all commits until \(restore.time.iso8601(separator: " "))"
-        if await isRepositoryReadable() { return [step] }
-        return [
-            step,
-            "WARNING: the repository is unavailable, so the latest commits will be only in the data that the undo keeps",
-        ]
+        var steps = ["use \"\(previous.path)\", with all commits until \(restore.time.iso8601(separator: " "))"]
+        if await !isRepositoryReadable() {
+            steps.append(
+                "WARNING: the repository is unavailable, so the latest commits will be only in the data that the undo keeps"
+            )
+        }
+        return (steps, await offPool { try? StagingSpace.databaseBytes(in: previous.path) })
+    }
+
+    /// Returns the size of the staged databases. The replay can have made them too large for every replica.
+    func measure(_ data: StagedData) async throws(BackupError) -> Int64? {
+        let directory = layout.dataDirectory.parent.appending(data.directory)
+        let bytes = await offPool { try? StagingSpace.databaseBytes(in: directory) }
+        guard let bytes, let maximum = plan.maximumBytes, bytes > maximum else { return bytes }
+        throw BackupError(
+            """
+            no replica has the disk space for the restored data (\(ByteCount(bytes).humanReadable)) next to its current \
+            data: there is room for \(ByteCount(maximum).humanReadable)
+            """, hint: "Free up disk space on one replica, and repeat the restore.")
     }
 
     /// Returns a notice if the live data, or the data that an undo would use, has unlogged relations.

@@ -24,15 +24,12 @@ struct StagedData: Sendable, Hashable, Codable {
     var previousDirectory: String?
     /// The target of the `pg_wal` symbolic link.
     var walDirectory: String?
+    /// The size of the databases. Only the leader records it.
+    var bytes: Int64?
 
     private enum CodingKeys: String, CodingKey {
-        case timeline, directory, previousDirectory = "previous_directory", walDirectory = "wal_directory"
+        case timeline, directory, bytes, previousDirectory = "previous_directory", walDirectory = "wal_directory"
     }
-
-    /// The agent's files that describe the server on which a backup was taken, or that last used the directory.
-    private static let staleFiles = [
-        "patroni.cloned", "patroni.dcs", "patroni.lease", "patroni.promoting", "patroni.seal", "patroni.dynamic.json",
-    ]
 
     static func recordPath(in layout: UpgradeLayout) -> FilePath { layout.workspace.path.appending("staged") }
 
@@ -54,8 +51,8 @@ struct StagedData: Sendable, Hashable, Codable {
         try requireFreeTablespaceLocations(layout)
         try Self.requireTablespaceFiles(of: staged)
         try MemberConfiguration(server: server, layout: layout).copyAuxiliaryFiles(to: staged)
-        for name in Self.staleFiles { try DurableFile.remove(staged.appending(name)) }
-        try suspendSlots(of: staged, replacing: layout.dataDirectory)
+        for file in AgentFile.allCases where !file.outlastsData { try DurableFile.remove(file.path(in: staged)) }
+        try removeSupersededSlots(of: staged, replacing: layout.dataDirectory)
         try FileOwnership.setMode(try FileOwnership.of(layout.dataDirectory)?.mode ?? 0o700, of: staged)
         walDirectory = try ExternalWALDirectory(layout).copyOldWALToWorkspace()?.string
         try write(in: layout)
@@ -63,12 +60,12 @@ struct StagedData: Sendable, Hashable, Codable {
 
     /// In an undo, `staged` still has its slots. If the live data has a slot of the same name, its consumer has
     /// followed the other branch and cannot continue.
-    private func suspendSlots(of staged: FilePath, replacing live: FilePath) throws(FileError) {
+    private func removeSupersededSlots(of staged: FilePath, replacing live: FilePath) throws(FileError) {
         for name in try FileReading.entryNames(in: live.appending("pg_replslot")) {
             try FileTree.remove(staged.appending("pg_replslot").appending(name))
         }
         try DurableFile.syncDirectory(staged.appending("pg_replslot"))
-        try SuspendedSlots(dataDirectory: staged).suspendAll()
+
     }
 
     /// Throws if a tablespace of `data` has lost its files, because PostgreSQL would start without them.

@@ -10,10 +10,19 @@ struct RestoreTestRecord: Sendable, Hashable, Codable {
     /// When a scheduled test last failed, if no test has succeeded since.
     var failedAt: WallTime?
     var error: String?
+    /// The labels of the backups whose latest test has failed.
+    var failedBackups: Set<String>?
 
-    private enum CodingKeys: String, CodingKey { case succeededAt = "succeeded_at", failedAt = "failed_at", error }
+    private enum CodingKeys: String, CodingKey {
+        case succeededAt = "succeeded_at", failedAt = "failed_at", error, failedBackups = "failed_backups"
+    }
 
     static let retryInterval = Duration.seconds(6 * 3600)
+
+    /// Whether the backup, or one whose files it uses, has failed its latest test.
+    func hasFailed(_ backup: StanzaInfo.Backup) -> Bool {
+        failedBackups?.isDisjoint(with: backup.requiredLabels) == false
+    }
 
     func isDue(every days: Int, at now: WallTime) -> Bool {
         if let failedAt { return now - failedAt >= Self.retryInterval }
@@ -38,8 +47,18 @@ extension MemberStanza {
         return (try? note?.decoded(RestoreTestRecord.self)) ?? .init()
     }
 
-    func write(_ record: RestoreTestRecord) async throws(BackupError) {
-        guard recordsRestoreTests, let json = try? JSON(encoding: record) else { return }
+    /// Also removes the labels of expired backups. An unreadable record is replaced.
+    func updateRestoreTestRecord(_ change: @Sendable (inout RestoreTestRecord) -> Void) async throws(BackupError) {
+        guard recordsRestoreTests else { return }
+        let info = try await pgBackRest.info()
+        var stored: RestoreTestRecord?
+        do throws(BackupError) { stored = try await restoreTestRecord(in: try currentDatabase(in: info)) } catch {
+            if error.exitStatus != nil { throw error }
+        }
+        var record = stored ?? RestoreTestRecord()
+        change(&record)
+        record.failedBackups?.formIntersection(info.backups.map(\.label))
+        guard record != stored, let json = try? JSON(encoding: record) else { return }
         try await pgBackRest.write(json, to: .restoreTest, workDirectory: workDirectory)
     }
 }

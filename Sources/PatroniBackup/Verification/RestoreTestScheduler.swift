@@ -51,7 +51,7 @@ package struct RestoreTestScheduler: Sendable {
     private func testIfDue(_ stanza: MemberStanza) async throws(BackupError) -> Bool {
         let info = try await stanza.pgBackRest.info()
         guard let database = info.currentDatabase, !info.backups(of: database).isEmpty,
-            var record = try await stanza.restoreTestRecord(in: database),
+            let record = try await stanza.restoreTestRecord(in: database),
             record.isDue(every: stanza.settings.verifyEveryDays, at: time.wallTime),
             var job = await verifier.start(RestoreRequest(to: .latest), keepsCopy: false)
         else { return false }
@@ -62,10 +62,12 @@ package struct RestoreTestScheduler: Sendable {
             job = next
         }
         guard let error = job.error else { return true }
-        (record.failedAt, record.error) = (
+        let (now, reason) = (
             time.wallTime, "on \(status.current.name): \(error.splitAtLineFeeds().joined(separator: ". "))"
         )
-        do throws(BackupError) { try await stanza.write(record) } catch {
+        do throws(BackupError) {
+            try await stanza.updateRestoreTestRecord { ($0.failedAt, $0.error) = (now, reason) }
+        } catch {
             log.warning("could not record the failed restore test in the repository: \(error.message)")
         }
         return true

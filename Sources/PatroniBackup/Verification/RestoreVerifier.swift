@@ -146,17 +146,32 @@ package actor RestoreVerifier {
         }
     }
 
-    /// Only a test of the whole archive with the preferred backup is recorded, because only that covers the latest commits.
+    /// Records the outcome for the backup. Only a test of the whole archive with the preferred backup counts for the
+    /// schedule, because only that covers the latest commits.
     private func test(
         _ request: RestoreRequest, in recovery: Recovery, _ context: Context,
         _ progress: @escaping @Sendable (String) -> Void
     ) async throws(BackupError) {
-        _ = try await recover(request, in: recovery, context, progress)
-        guard request == RestoreRequest(to: .latest), let settings = context.configuration.backup.shared else { return }
+        func record(_ change: @Sendable (inout RestoreTestRecord) -> Void) async {
+            guard let settings = context.configuration.backup.shared, !Task.isCancelled else { return }
+            do throws(BackupError) {
+                try await MemberStanza(settings, of: context.configuration).updateRestoreTestRecord(change)
+            } catch { progress("WARNING: could not record the result in the repository: \(error.message)") }
+        }
         do throws(BackupError) {
-            try await MemberStanza(settings, of: context.configuration).write(
-                RestoreTestRecord(succeededAt: time.wallTime))
-        } catch { progress("WARNING: could not record the result in the repository: \(error.message)") }
+            let (label, now) = (try await recover(request, in: recovery, context, progress).backupLabel, time.wallTime)
+            await record { record in
+                record.failedBackups?.remove(label)
+                if request == RestoreRequest(to: .latest) {
+                    (record.succeededAt, record.failedAt, record.error) = (now, nil, nil)
+                }
+            }
+        } catch {
+            if let label = error.failedBackup {
+                await record { $0.failedBackups = ($0.failedBackups ?? []).union([label]) }
+            }
+            throw error
+        }
     }
 
     /// Returns the command that connects to the copy.
@@ -182,8 +197,14 @@ package actor RestoreVerifier {
             throw BackupError("there is no copy", hint: "To create one, specify a target with --to or --before.")
         }
         let result = try await recover(request, in: copy.recovery, context, progress)
+        var settings = await copy.recovery.effectiveLibrarySettings()
+        // pg_dump locks every table.
+        settings["max_connections"] = String(result.equivalentConnectionLimit)
+        settings["max_locks_per_transaction"] = result.sourceParameters["max_locks_per_transaction"]
+        let citusNotice = " The copy cannot connect to Citus nodes, so only its local tables and shards can be used."
         let record = RestoredCopy.Record(
-            request: request, summary: result.summary, librarySettings: await copy.recovery.effectiveLibrarySettings())
+            request: request, summary: result.summary + (postgres.citus == nil ? "" : citusNotice), settings: settings)
+        if postgres.citus != nil { progress(citusNotice.trimmed) }
         try await copy.keep(record, database: postgres.database)
         return try await copy.start(record, user: user)
     }
@@ -211,7 +232,9 @@ package actor RestoreVerifier {
         server.settings["archive_mode"] = "off"
         // A name that is not valid UTF-8 cannot be passed on the command line.
         for database in result.databases where !database.contains("\u{FFFD}") {
-            try await server.execute(["SELECT count(*) FROM pg_catalog.pg_class"], in: database)
+            do throws(BackupError) {
+                try await server.execute(["SELECT count(*) FROM pg_catalog.pg_class"], in: database)
+            } catch { throw error.attributed(toBackup: result.backupLabel) }
         }
         progress("opened the databases \(result.databases.joined(separator: ", "))")
         progress(result.summary)

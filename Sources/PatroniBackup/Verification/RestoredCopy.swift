@@ -14,9 +14,10 @@ struct RestoredCopy: Sendable {
     struct Record: Sendable, Codable {
         var request: RestoreRequest
         var summary: String
-        var librarySettings: [String: String]
+        /// The parameters that the copy takes from its source.
+        var settings: [String: String]
 
-        private enum CodingKeys: String, CodingKey { case request, summary, librarySettings = "library_settings" }
+        private enum CodingKeys: String, CodingKey { case request, summary, settings = "library_settings" }
     }
 
     static let suffix = ".copy"
@@ -92,8 +93,26 @@ struct RestoredCopy: Sendable {
         try await recovery.remove()
     }
 
-    private func server(_ record: Record) -> RecoveryServer {
-        RecoveryServer(
-            workspace: recovery.workspace, settings: record.librarySettings.merging(["archive_mode": "off"]) { $1 })
+    private func server(_ record: Record) async throws(BackupError) -> RecoveryServer {
+        let workspace = RecoveryWorkspace(
+            dataDirectory: recovery.directory, binaries: try await binaries(), time: recovery.time)
+        return RecoveryServer(workspace: workspace, settings: record.settings.merging(["archive_mode": "off"]) { $1 })
+    }
+
+    /// After a major upgrade of the cluster, the copy needs the binaries with which it last ran.
+    private func binaries() async throws(BackupError) -> PostgresBinaries {
+        let (version, commandLine) = await offPool { [directory = recovery.directory] in
+            (DataDirectoryVersion.read(directory), try? FileReading.text(directory.appending("postmaster.opts")))
+        }
+        var binaries = recovery.workspace.binaries
+        let deadline = recovery.time.now + .seconds(60)
+        guard let version, await binaries.majorVersion(by: deadline) != version,
+            let program = commandLine?.split(separator: " \"").first
+        else { return binaries }
+        binaries.binDirectory = FilePath(String(program)).parent
+        if await binaries.majorVersion(by: deadline) == version { return binaries }
+        throw BackupError(
+            "could not start the copy: \"\(binaries.binDirectory)\" no longer has PostgreSQL \(version)",
+            hint: "Install that version again, or run \"patronictl restore --delete-copy\".")
     }
 }

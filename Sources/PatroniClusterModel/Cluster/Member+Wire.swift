@@ -31,7 +31,7 @@ extension Member {
         out["sealing"] = sealedFailoverStatus.map { .object($0.json) }
         out["upgrade_protocol"] = upgradeProtocolVersion.map { .int(Int64($0)) }
         out["rebuild"] = rebuild?.json
-        out["invalidated_slots"] = invalidatedSlots.map { .array($0.map(JSON.string)) }
+        out["invalidated_slots"] = slotsWithoutPosition.map { .array($0.map(JSON.string)) }
         out["instance"] = instance?.json
         out["contender"] = conflictingInstance?.json
         return out
@@ -78,7 +78,7 @@ extension Member {
         sealedFailoverStatus = object["sealing"]?.object.map { SealedFailoverStatus($0) }
         upgradeProtocolVersion = object["upgrade_protocol"]?.int.map { Int($0) }
         rebuild = object["rebuild"].flatMap(RebuildProgress.init(json:))
-        invalidatedSlots = object["invalidated_slots"]?.array?.compactMap(\.string)
+        slotsWithoutPosition = object["invalidated_slots"]?.array?.compactMap(\.string)
         instance = object["instance"].flatMap(AgentInstance.init(json:))
         conflictingInstance = object["contender"].flatMap(AgentInstance.init(json:))
     }

@@ -44,8 +44,9 @@ package struct Member: Sendable, Hashable, Codable {
     /// The agent's ``MajorUpgrade/protocolVersion``; nil for Patroni and older builds.
     package var upgradeProtocolVersion: Int?
     package var rebuild: RebuildProgress?
-    /// The permanent logical slots that PostgreSQL has invalidated on this primary; nil if there are none.
-    package var invalidatedSlots: [String]?
+    /// The permanent logical slots that have existed, but that this primary does not list in `/status` because no replica
+    /// can copy them: invalidated, lost and failover slots. Nil if there are none.
+    package var slotsWithoutPosition: [String]?
 
     private enum CodingKeys: String, CodingKey {
         case name, connectionURL, apiURL, state, role, patroniVersion = "version", proxyURL,
@@ -54,7 +55,7 @@ package struct Member: Sendable, Hashable, Codable {
         case site, scheduledRestart, isPaused, fencingMechanisms = "guards", sealedFailoverStatus = "sealing", instance,
             conflictingInstance =
             "contender", upgradeProtocolVersion = "upgradeProtocol"
-        case rebuild, invalidatedSlots
+        case rebuild, slotsWithoutPosition = "invalidatedSlots"
     }
 
     package init(name: MemberName) { self.name = name }

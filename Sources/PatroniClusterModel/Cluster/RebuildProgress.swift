@@ -7,6 +7,7 @@ package struct RebuildProgress: Sendable, Hashable, Codable, CustomStringConvert
         case baseBackup = "base_backup"
         case restore
         case fetchWAL = "fetch_wal"
+        case replay
     }
 
     package var step: Step
@@ -43,6 +44,7 @@ package struct RebuildProgress: Sendable, Hashable, Codable, CustomStringConvert
             case .baseBackup: "taking a base backup"
             case .restore: "restoring a backup"
             case .fetchWAL: "fetching archived WAL"
+            case .replay: "replaying the WAL since the backup"
             }
         let remaining = remainingSeconds.map { ", about \(Duration.seconds($0).roundedDescription) left" } ?? ""
         return "\(activity), \(percentage)%\(remaining)"

@@ -75,12 +75,16 @@ package struct ClusterRestore: ReplacementPlan, Codable {
     /// The progress of the recovery, or its result once it has finished.
     package var progress: String?
     package var problem: String?
+    /// The size of the restored data. It is an estimate until the restore has committed.
+    package var restoredBytes: Int64?
+    /// The largest size of the restored data for which a replica had room when the restore was requested.
+    package var maximumBytes: Int64?
     /// The committed restores, oldest first. Each new plan inherits them.
     package private(set) var switches: [Switch]
 
     private enum CodingKeys: String, CodingKey {
         case request, requestedAt = "requested_at", systemIdentifier = "system_identifier", step, leader, attempts
-        case timeline, progress, problem, switches
+        case timeline, progress, problem, switches, restoredBytes = "restored_bytes", maximumBytes = "maximum_bytes"
     }
 
     package static let kind = ClusterOperation.Kind.restore
@@ -208,8 +212,10 @@ package struct MemberRestoreRequest: Sendable, Hashable, Codable {
 
     package var action: Action
     package var restore: RestoreRequest?
+    /// The leader's estimate of the size of the restored data.
+    package var restoredBytes: Int64?
 
-    private enum CodingKeys: String, CodingKey { case action, restore }
+    private enum CodingKeys: String, CodingKey { case action, restore, restoredBytes = "restored_bytes" }
 
     /// A check can take this long, because it searches the archived WAL for a restore point.
     package static let timeout: Duration = .seconds(3600)

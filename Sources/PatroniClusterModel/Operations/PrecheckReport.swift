@@ -44,6 +44,9 @@ package struct PrecheckReport: Sendable, Hashable {
     /// Whether a replica has enough disk space to keep its old data directory while it clones the upgraded primary. Nil
     /// on the primary.
     package var hasSpaceForBothClusters: Bool?
+    /// In a restore, the leader reports the expected size of the restored data. A replica reports the largest size for
+    /// which it has room.
+    package var restoredBytes: Int64?
 
     package init(_ findings: [Finding] = []) { self.findings = findings }
 
@@ -69,6 +72,7 @@ package struct PrecheckReport: Sendable, Hashable {
         estimatedDowntime = json["pause"]?.int.map { .seconds($0) }
         replicationClientNames = json["receivers"]?.array?.compactMap(\.string) ?? []
         hasSpaceForBothClusters = json["space_for_both"]?.bool
+        restoredBytes = json["restored_bytes"]?.int
     }
 
     package var json: JSONObject {
@@ -79,6 +83,7 @@ package struct PrecheckReport: Sendable, Hashable {
             "pause": estimatedDowntime.map { .int($0.wholeSeconds) } ?? .null,
             "receivers": .array(replicationClientNames.map { .string($0) }),
             "space_for_both": hasSpaceForBothClusters.map { .bool($0) } ?? .null,
+            "restored_bytes": restoredBytes.map(JSON.int) ?? .null,
         ]
     }
 }

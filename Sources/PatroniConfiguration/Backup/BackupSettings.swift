@@ -25,6 +25,8 @@ package struct BackupSettings: Sendable, Hashable {
     /// The key of the dynamic configuration that identifies the cluster as the owner of its stanza. It is outside the
     /// `backup` section, so that it remains when backups are turned off.
     package static let ownerKey = "backup_owner"
+    /// Replaces the ID in a saved dynamic configuration for which the member has no ``OwnershipProof``. It owns no stanza.
+    package static let unverifiedOwnerID = "unverified-copy"
 
     package init(repository: BackupRepository?, stanza: String) {
         (self.repository, self.stanza) = (repository, stanza)

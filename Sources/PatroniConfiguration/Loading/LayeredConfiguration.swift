@@ -54,6 +54,13 @@ package struct LayeredConfiguration: Sendable {
         dynamic = copy ?? first.agent.bootstrap?.initialDynamicConfiguration ?? [:]
         dynamicText = dynamic.text()
         effective = try EffectiveConfiguration(local: loaded.values, dynamic: dynamic, at: pathContext)
+        let backup = effective.agent.backup
+        if var copy, let shared = backup.shared,
+            OwnershipProof(of: shared, ownerID: backup.ownerID, in: backup.workDirectory)?.exists == false
+        {
+            copy[BackupSettings.ownerKey] = .string(BackupSettings.unverifiedOwnerID)
+            _ = try adopt(copy)
+        }
     }
 
     package var local: AgentConfiguration { effective.agent }
@@ -142,7 +149,7 @@ package struct LayeredConfiguration: Sendable {
     package var unsavedDynamicCopy: DynamicConfigurationCopy? {
         if dynamicText == savedDynamicCopyText { return nil }
         return DynamicConfigurationCopy(
-            path: local.postgres.dataDirectory.appending(Self.dynamicCopyFileName), text: dynamicText)
+            path: AgentFile.dynamicConfiguration.path(in: local.postgres.dataDirectory), text: dynamicText)
     }
 
     package mutating func recordSavedDynamicCopy(_ copy: DynamicConfigurationCopy) {
@@ -156,10 +163,8 @@ package struct LayeredConfiguration: Sendable {
     /// Records that patroni.dynamic.json has to be written again, because the data directory was re-created.
     package mutating func invalidateSavedDynamicCopy() { savedDynamicCopyText = nil }
 
-    private static let dynamicCopyFileName = "patroni.dynamic.json"
-
     private static func readDynamicCopy(in directory: FilePath) -> JSONObject? {
-        guard let text = try? FileReading.text(directory.appending(dynamicCopyFileName)),
+        guard let text = try? FileReading.text(AgentFile.dynamicConfiguration.path(in: directory)),
             let object = (try? JSON.parse(text))?.object,
             !object.isEmpty
         else { return nil }

@@ -54,6 +54,7 @@ struct BackupSetupCommand: ControlCommand {
         let leader = try view.leaderForBackup()
         try Self.requireAllMembers(view)
         let storedID = view.cluster.configuration?.values[BackupSettings.ownerKey]?.string
+            .flatMap { $0 == BackupSettings.unverifiedOwnerID ? nil : $0 }
         let proposal = StanzaProposal(section, ownerID: storedID ?? BackupSettings.makeOwnerID(), takesOver: takeOver)
         let checks = try await Self.check(proposal, on: view, session)
         let needsRestart = checks.values.contains { !$0.isArchiveModeOn }

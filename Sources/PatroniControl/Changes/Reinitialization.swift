@@ -10,17 +10,17 @@ import PatroniSupport
 struct Reinitialization: ClusterChange {
     let recipients: [Member]
     let isForced: Bool
-    let isFromLeader: Bool
+    let method: CloneMethod
     let waits: Bool
     /// The current member's last failure before the request, which must not be mistaken for the request's result.
     private var previousFailure: JSON?
     /// The reinitializations to wait for.
     private var started: [ReinitProgress] = []
 
-    init(recipients: [Member], isForced: Bool, isFromLeader: Bool, waits: Bool) {
+    init(recipients: [Member], isForced: Bool, method: CloneMethod, waits: Bool) {
         self.recipients = recipients
         self.isForced = isForced
-        self.isFromLeader = isFromLeader
+        self.method = method
         self.waits = waits
     }
 
@@ -71,7 +71,8 @@ struct Reinitialization: ClusterChange {
     }
 
     private func request(cancellingJob: Bool) -> ChangeStep {
-        let body: JSONObject = ["force": .bool(cancellingJob), "from_leader": .bool(isFromLeader)]
+        var body: JSONObject = ["force": .bool(cancellingJob), "from_leader": .bool(method == .baseBackup)]
+        if method == .repository { body["from_repository"] = true }
         return .send(MemberRequest(method: .post, endpoint: "reinitialize", body: body, timeout: .seconds(3600)))
     }
 }
@@ -84,21 +85,39 @@ private struct ReinitProgress {
     }
 
     let member: Member
-    /// The member's last failure before this request.
-    let previousFailure: JSON?
+    /// The member's last failure that does not end this reinitialization.
+    var previousFailure: JSON?
     var consecutiveIdlePollCount = 0
     /// The progress that was printed last.
     var shown: RebuildProgress?
+    var shownMethod: String?
+
+    /// Until the copy has begun, the page has the method of the previous rebuild.
+    private mutating func printMethod(in page: JSON?, _ session: ControlSession) {
+        guard let method = page?["rebuild_method"]?.string, exchange(&shownMethod, with: method) != method else {
+            return
+        }
+        session.terminal.printLine("\(member.name): \(method.withoutControlCharactersKeepingLines)")
+    }
 
     /// Checks the progress of the reinitialization, using both the member's state and its last reported failure. The
     /// state alone might never show a failure, because the member retries a failed clone immediately.
     mutating func poll(_ session: ControlSession) async throws(ControlError) -> Progress {
         let page = await session.fetchJSON("why", from: member, within: .seconds(5))
+        // If a restored backup does not start, the member takes a base backup.
+        if page?["replaying_backup"] == true { consecutiveIdlePollCount = 0 }
+        if FailedJobKind(lastFailure: page?["last_failure"]) == .start,
+            page?["replaying_backup"] == true || page?["rebuild"] != nil || shown?.step == .replay
+                || shown?.step == .fetchWAL
+        {
+            previousFailure = page?["last_failure"]
+        }
         if let failure = page?["last_failure"], !failure.isNull, failure != previousFailure {
             return .failed(
                 "\(failure["task"]?.string ?? "unknown task"): \(failure["why"]?.string ?? "no reason reported")")
         }
         if let rebuild = page?["rebuild"].flatMap(RebuildProgress.init(json:)) {
+            printMethod(in: page, session)
             if rebuild.step != shown?.step || rebuild.percentage != shown?.percentage {
                 session.terminal.printLine("\(member.name): \(rebuild)")
             }
@@ -108,7 +127,10 @@ private struct ReinitProgress {
         let answer = try await session.sendOrFail(.get, "patroni", to: member)
         let state = answer.json?["state"]?.string ?? "unknown"
         switch MemberState(rawValue: state) {
-        case .running: return .done
+        case .running:
+            if page?["replaying_backup"] == true { return .running }
+            printMethod(in: page, session)
+            return .done
         case .creatingReplica, .starting, .restarting:
             consecutiveIdlePollCount = 0
             return .running

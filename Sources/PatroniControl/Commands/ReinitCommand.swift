@@ -19,8 +19,14 @@ struct ReinitCommand: ChangeCommand {
     @OptionGroup var force: ForceOption
     @Flag(name: .customLong("from-leader"), help: "Take a base backup from the leader, even if backups are set up")
     var fromLeader = false
+    @Flag(name: .customLong("from-repository"), help: "Restore a backup, even if it was taken from an earlier primary")
+    var fromRepository = false
     @Flag(name: .customLong("wait"), help: "Follow the progress, and exit when the members have been rebuilt")
     var wait = false
+
+    func validate() throws {
+        if fromLeader, fromRepository { throw ValidationError("cannot combine --from-leader and --from-repository") }
+    }
 
     func plan(_ session: ControlSession) async throws(ControlError) -> (any ClusterChange)? {
         let dialogue = Dialogue(session, force)
@@ -39,7 +45,9 @@ struct ReinitCommand: ChangeCommand {
             session.terminal.printLine("Estimated base backup: \(estimate).")
         }
         try await dialogue.confirm("reinitialize", of: targets)
-        return Reinitialization(recipients: targets, isForced: force.isForced, isFromLeader: fromLeader, waits: wait)
+        return Reinitialization(
+            recipients: targets, isForced: force.isForced,
+            method: fromLeader ? .baseBackup : fromRepository ? .repository : .automatic, waits: wait)
     }
 }
 

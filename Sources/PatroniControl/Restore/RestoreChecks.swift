@@ -5,10 +5,21 @@ import PatroniPlatform
 import PatroniSupport
 
 extension ReplacementPrecheck {
+    /// See ``ClusterRestore/maximumBytes``. Nil without replicas, and if an earlier release has not reported its space.
+    var maximumRestoredBytes: Int64? {
+        let sizes = memberReports.filter { $0.report.hasSpaceForBothClusters == true }.map(\.report.restoredBytes)
+        return sizes.contains(nil) ? nil : sizes.compactMap(\.self).max()
+    }
+
     mutating func checkRestore(_ request: RestoreRequest) async {
         guard hasPassed else { return }
         let cluster = view.cluster
-        memberReports = await session.requestReports(MemberRestoreRequest(.check, request), from: cluster.members)
+        var check = MemberRestoreRequest(.check, request)
+        memberReports = await session.requestReports(check, from: cluster.members.filter { $0.name == view.leaderName })
+        check.restoredBytes = memberReports.first?.report.restoredBytes
+        memberReports += await session.requestReports(
+            check, from: cluster.members.filter { $0.name != view.leaderName })
+        memberReports.sort { $0.name < $1.name }
         if lacksSpaceOnAllReplicas {
             clusterReport.addFinding(
                 .blocking, "no replica can keep its current data next to the restored data",

@@ -137,7 +137,8 @@ struct RestoreCommand: ControlCommand {
             try await session.terminal.requireConfirmation(
                 "Are you sure you want to restore cluster \(view.scope) to \(request)?", else: "Aborted restore")
         }
-        let plan = ClusterRestore(request, of: identifier, at: session.now, after: view.cluster.restore)
+        var plan = ClusterRestore(request, of: identifier, at: session.now, after: view.cluster.restore)
+        plan.maximumBytes = precheck.maximumRestoredBytes
         try await monitor.start(plan, after: view.cluster.restore)
     }
 

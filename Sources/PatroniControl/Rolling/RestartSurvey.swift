@@ -101,10 +101,13 @@ struct RestartSurvey: Sendable {
 
     /// The replica to switch over to now, if there is one. As in an election, the leader's site is preferred.
     var candidate: RestartMember? {
-        func rank(_ replica: RestartMember) -> (Int, Int) {
-            (replica.site == leader.site ? 1 : 0, replica.tags.failoverPriority)
+        func rank(_ replica: RestartMember) -> (Int, Int, Int) {
+            (-losses(ifPromoted: replica).count, replica.site == leader.site ? 1 : 0, replica.tags.failoverPriority)
         }
-        return currentCandidates.filter { losses(ifPromoted: $0).isEmpty }.max { rank($0) < rank($1) }
+        // The copy of a permanent slot can stay unusable indefinitely, so it only lowers the rank.
+        return currentCandidates.filter {
+            losses(ifPromoted: $0).allSatisfy { if case .permanentSlots = $0 { true } else { false } }
+        }.max { rank($0) < rank($1) }
     }
 
     private func losses(ifPromoted replica: RestartMember) -> [HandoverLoss] {

@@ -5,6 +5,7 @@ import PatroniSupport
 
 package enum HandoverLoss: Sendable, Hashable {
     case failoverSlots(Set<String>)
+    case permanentSlots(Set<String>)
     case virtualIP
 
     package func warning(for candidate: MemberName) -> Finding {
@@ -17,6 +18,14 @@ package enum HandoverLoss: Sendable, Hashable {
                 \(slots.sorted().joinedAsList("and"))
                 """,
                 hint: "Start their consumers and wait until the slots are synchronized, or choose another candidate.")
+        case .permanentSlots(let slots):
+            Finding(
+                .notice,
+                """
+                "\(candidate)" has no usable copy of these permanent logical slots, so its promotion would lose them: \
+                \(slots.sorted().joinedAsList("and"))
+                """,
+                hint: "Start their consumers and wait until \"patronictl ready\" passes, or choose another candidate.")
         case .virtualIP:
             Finding(
                 .notice,
@@ -32,17 +41,27 @@ package enum HandoverLoss: Sendable, Hashable {
 package struct HandoverCapabilities: Sendable, Hashable {
     /// The logical failover slots that are usable if the member is or becomes the primary.
     private let failoverSlots: Set<String>
+    /// Whether each permanent logical slot is usable. Patroni and earlier releases report none.
+    private let permanentSlots: JSONObject
     private let virtualIP: VirtualIPReport?
 
     /// `why` is nil if the member does not respond.
     package init(why: JSON?) {
         failoverSlots = Set(why?["failover_slots"]?.array?.compactMap(\.string) ?? [])
+        permanentSlots = why?["usable_slots"]?.object ?? [:]
         virtualIP = VirtualIPReport(why?["virtual_ip"])
     }
+
+    /// Whether a handover could lose anything.
+    package var hasServices: Bool { !failoverSlots.isEmpty || !permanentSlots.isEmpty || virtualIP != nil }
 
     package func losses(handingOverTo candidate: Self) -> [HandoverLoss] {
         let slots = failoverSlots.subtracting(candidate.failoverSlots)
         let keepsAddress = virtualIP.map { candidate.virtualIP?.canHold($0.configured) == true } ?? true
-        return (slots.isEmpty ? [] : [.failoverSlots(slots)]) + (keepsAddress ? [] : [.virtualIP])
+        let permanent = Set(
+            permanentSlots.keys.filter { permanentSlots[$0] == true && candidate.permanentSlots[$0] == false })
+        var losses: [HandoverLoss] = slots.isEmpty ? [] : [.failoverSlots(slots)]
+        if !permanent.isEmpty { losses.append(.permanentSlots(permanent)) }
+        return losses + (keepsAddress ? [] : [.virtualIP])
     }
 }

@@ -189,7 +189,7 @@ extension Cluster {
     package func cloneSource(for me: MemberName, in site: Site? = nil, leader: MemberName) -> CloneSource {
         let replicas = members.filter {
             $0.tags.isCloneSource && $0.isRunning && $0.connectionURL != nil && $0.name != me && $0.name != leader
-                && currentRestore?.hasReplaced($0.timeline) != true
+                && currentRestore?.hasReplaced($0.timeline) != true && $0.rebuild == nil
         }
         if let site {
             if let local = replicas.first(where: { $0.site == site }) { return .replica(local.name) }

@@ -192,6 +192,7 @@ extension Reason {
         case .planUnreadable(let key): .unreadablePlan(in: key)
         case .notSynchronous: .notSynchronous
         case .unconfirmedClone: .other("might lack acknowledged commits, because its data directory has been replaced")
+        case .unfinishedRebuild: .other("lacks commits, because its rebuild from a backup is unfinished")
         case .tooFewVotes(let votes, let quorum): .tooFewVotes(votes, needed: quorum)
         case .sameNamedAgentIsFailsafePrimary, .waitingForPrimaryInEmptyDCS, .waitingForOldLeaseAfterDCSRestore,
             .mightLackCommitsAfterDCSRestore,

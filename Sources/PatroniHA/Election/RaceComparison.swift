@@ -39,6 +39,25 @@ enum RaceComparison {
             else { return nil }
             return .endCycle(.tooFarBehind(lag), again: .seconds(1))
         },
+        Rule(
+            "unfinished-rebuild",
+            """
+            If this member is being rebuilt from a backup and lacks WAL from before the rebuild, it is not promoted \
+            automatically, just as an unfinished base backup is not. It still competes with a complete replica that can be \
+            promoted, because that replica might have even less WAL.
+            """
+        ) { situation in
+            guard let target = situation.observation.backupReplayTarget, situation.ownLSN < target,
+                !situation.isStandbyCluster,
+                !RequestedFailoverRace.isRequestDue(situation)
+            else { return nil }
+            if let query = situation.pendingPeerQuery { return query }
+            let hasCompleteCandidate = competingPeers(situation).contains {
+                situation.promotionEligibility.electionObstacle(for: $0) == nil
+                    && situation.cluster?.member($0.name)?.rebuild == nil
+            }
+            return hasCompleteCandidate ? nil : .endCycle(.unfinishedRebuild, again: .seconds(1))
+        },
     ]
 
     static let peerComparisonRules: [Rule] = [

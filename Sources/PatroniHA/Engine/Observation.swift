@@ -32,6 +32,10 @@ package struct Observation: Sendable, Hashable, Codable {
     package var missingLogicalSlots: [String]
     /// Why this replica has received no WAL from its upstream for some time, or nil if no cause is known.
     package var streamingObstacle: StreamingFailure?
+    /// Why the backup from which this replica is being rebuilt cannot be replayed.
+    package var backupReplayFailure: String?
+    /// The leader's LSN at the start of that rebuild, until the replica has replayed it.
+    package var backupReplayTarget: LSN?
     /// The member in `replicatefrom`, if it has stopped responding and is not streaming again yet.
     package var failedUpstream: MemberName?
     /// Why the required watchdog is unusable. It is nil if the watchdog works or is not required.
@@ -69,6 +73,7 @@ package struct Observation: Sendable, Hashable, Codable {
         case failsafe, sealedFailover = "sealing", nameConflict, dcsRollback = "rollback", hasPendingPromotionRequest =
             "hasPromotionRequest", postgresSuspendedSince = "suspendedSince", isUnconfirmedClone,
             needsHandoverPreparation, isHandoverPrepared, failedUpstream, savedUnfencedLeader, wasRestoredWithoutLeader
+        case backupReplayFailure, backupReplayTarget
     }
 
     package init(

@@ -46,6 +46,8 @@ extension Reason {
         case .copyingSlots(let names):
             "Copying logical slots [\(names.map { "'\($0)'" }.joined(separator: ", "))] from the primary"
         case .reinitializingDiverged: "reinitializing due to diverged timelines"
+        case .reinitializingAfterFailedReplay(let why):
+            "reinitializing because the restored backup could not be replayed: \(why)"
         case .reinitializingMissingWAL(let why):
             "reinitializing because required WAL has been removed from the upstream server: \(why)"
         case .formerLeaderRunsWithoutAgent(let leader):
@@ -63,6 +65,8 @@ extension Reason {
             not promoting because \(leader) is in crash recovery and might have more commits (waiting for \
             up to primary_start_timeout; "patronictl failover" ends the wait)
             """
+        case .unfinishedRebuild:
+            "not promoting, because this member is being rebuilt from a backup and lacks commits from before the rebuild"
         case .planUnreadable(let key): "not promoting because the DCS key \"\(key)\" does not contain a valid plan"
         default:
             leaderRaceLogLine(for: me) ?? sealedFailoverLogLine() ?? demotionLogLine(for: me) ?? startOrStopLogLine(

@@ -38,6 +38,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case divergenceUnknown(String)
     case reinitializingDiverged
     case reinitializingMissingWAL(String)
+    case reinitializingAfterFailedReplay(String)
     case copyingSlots([String])
 
     // The leader race
@@ -63,6 +64,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case yieldingToCandidate(MemberName)
     case notSynchronous
     case unconfirmedClone
+    case unfinishedRebuild
     case raceBackoff(left: Duration)
     case notInFailsafeMap
     case mayHaveFailsafePromise([MemberName])
@@ -221,7 +223,8 @@ package enum Reason: Sendable, Hashable, Codable {
             waitingForNewLeaderAfterDemotion = "waitingForSuccessor"
         case comparingTimelines = "comparing", waitingForCheckpointBeforeRewind = "waitingForCheckpoint",
             divergenceUnknown,
-            reinitializingDiverged, reinitializingMissingWAL = "reinitializingWithoutLog"
+            reinitializingDiverged, reinitializingMissingWAL = "reinitializingWithoutLog",
+            reinitializingAfterFailedReplay
         case copyingSlots, taggedNoFailover = "notAllowedToLead", watchdogUnusable = "withoutWatchdog",
             releasedLockWatchdogUnusable = "releasedWithoutWatchdog", olderTimeline, tooFarBehind
         case primaryStillAlive, peerIsAhead, peerHasPriority, peerIsInPreferredSite, notPromotingInMaintenanceMode =
@@ -286,7 +289,7 @@ package enum Reason: Sendable, Hashable, Codable {
             "requestToOurselves",
             failoverRequestNeedsCandidate = "requestNeedsCandidate", failoverRequestStale = "requestStale"
         case noHealthyCandidate, failoverRequestFulfilled = "requestFulfilled", cycleStepLimitExceeded = "tooManySteps"
-        case lacksWALInSwitchover, unconfirmedClone, preparingHandover
+        case lacksWALInSwitchover, unconfirmedClone, preparingHandover, unfinishedRebuild
     }
     private enum AgentConnectionRejectedCodingKeys: String, CodingKey { case leader, _1 }
     private enum FollowingCodingKeys: String, CodingKey { case leader }
@@ -320,7 +323,7 @@ extension Reason {
     package var isWarning: Bool {
         switch self {
         case .agentConnectionRejected, .notStreaming, .standbyLeadingNotStreaming, .reinitializingMissingWAL,
-            .reinitializingDiverged, .needsReinit,
+            .reinitializingDiverged, .needsReinit, .reinitializingAfterFailedReplay,
             .rewindFailed, .cloneFailed, .bootstrapFailed, .startFailed:
             true
         case .demotedWithoutLock, .demotedByLosingRace, .demotedAfterFailedLockRenewal, .demotedNotHealthiest,
@@ -332,7 +335,7 @@ extension Reason {
             .rewritingKeysAfterDCSRestore,
             .releasedLockAfterDCSRestore, .waitingForOldLeaseAfterDCSRestore, .mightLackCommitsAfterDCSRestore,
             .sameNamedAgentIsFailsafePrimary,
-            .waitingForPrimaryInEmptyDCS, .unconfirmedClone:
+            .waitingForPrimaryInEmptyDCS, .unconfirmedClone, .unfinishedRebuild:
             true
         case .dcsUnreachable, .dcsUnreachableLeaseValid, .continuingInFailsafe, .failsafeNotAccepted: true
         case .leaderUnreachable, .leaderReachableByOtherMember, .sealed, .tooFewSealedStandbys,

@@ -91,9 +91,10 @@ package struct DCSRollbackDetector: Sendable, Hashable {
     /// Records that the DCS was rolled back to `cluster`.
     ///
     /// If this member is the leader, `reclaimDeadline` is the time until which it can accept writes. `ownData` is
-    /// this member's control file, if it is known.
+    /// the state of this member's data directory.
     package mutating func recordRollback(
-        to cluster: Cluster, at now: Moment, ttl: Duration, reclaimDeadline: Moment?, ownData: ControlData? = nil
+        to cluster: Cluster, at now: Moment, ttl: Duration, reclaimDeadline: Moment?,
+        ownData: DataDirectoryState = .empty
     ) {
         // If the DCS is restored twice, keep the `/sync` value from before the first restore. The value seen between
         // the two restores came from a backup.
@@ -116,8 +117,11 @@ package struct DCSRollbackDetector: Sendable, Hashable {
             new.lockReclaimDeadline = reclaimDeadline
         }
         // After `patronictl remove`, an operator can restart the cluster from a member whose data a plan has replaced.
-        let isRemoved =
-            cluster.configuration == nil && reclaimDeadline == nil && ownData.map(lastSeen.plans.hasReplaced) != false
+        let lacksCurrentData =
+            if case .initialized(let control) = ownData { lastSeen.plans.hasReplaced(control) } else {
+                ownData == .empty
+            }
+        let isRemoved = cluster.configuration == nil && reclaimDeadline == nil && lacksCurrentData
         let plans = (isRemoved ? OperationPlans() : lastSeen.plans).reconciled(with: cluster)
         let unfencedLeader = lastSeen.unfencedLeader
         self = DCSRollbackDetector()

@@ -28,6 +28,7 @@ enum StartingServerRules {
                 else { return nil }
                 return .act(.startJob(.follow(desired, restart: true)), because: .changingUpstream(desired))
             },
+        ] + StalledReplicaRules.rules + [
             Rule(
                 "follower",
                 """

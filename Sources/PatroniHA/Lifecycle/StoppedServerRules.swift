@@ -110,6 +110,7 @@ enum StoppedServerRules {
                 guard situation.holdsLeaderLock, !situation.isStandbyCluster else { return nil }
                 return .act(.startJob(.start(.standby(.nobody))), because: .startingReadOnlyWithLock)
             },
+            StalledReplicaRules.cloneAfterFailedReplay,
             Rule(
                 "start-failed",
                 "If PostgreSQL has just failed to start, the agent waits before it retries (HA-027)."

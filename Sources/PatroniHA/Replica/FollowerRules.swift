@@ -119,43 +119,13 @@ enum FollowerRules {
             ) { situation in
                 isStreamingTheLeadersTimeline(situation) ? endCycleAsReplica(situation) : nil
             },
-        ] + RejoinLeaderRules.rulesForRunningReplica + [
-            Rule(
-                "clone-without-log",
-                """
-                The agent reinitializes a replica that needs WAL that the leader has removed, unless the replica is \
-                restoring that WAL from the archive. This requires remove_data_directory_on_rewind_failure or \
-                remove_data_directory_on_diverged_timelines.
-                """
-            ) { situation in
-                guard case .walRemoved(let why) = situation.observation.streamingObstacle, !situation.isPaused,
-                    !situation.isStandbyCluster, let leader = situation.leader,
-                    desiredUpstream(situation) == .member(leader), situation.facts.upstream == .upToDate,
-                    RejoinLeaderRules.isLeaderRunningAsPrimary(situation), !isRestoringFromArchive(situation),
-                    situation.settings.removeDataDirectoryOnRewindFailure
-                        || situation.settings.removeDataDirectoryOnDivergedTimelines
-                else { return nil }
-                let source = EmptyDataDirectoryRules.cloneSource(situation, leader: leader)
-                return .act(.startJob(.reinitialize(from: source)), because: .reinitializingMissingWAL(why))
-            },
-            Rule(
-                "not-streaming",
-                """
-                If the replica cannot stream from its upstream server and the cause is known, the agent logs the \
-                cause as a warning.
-                """
-            ) { situation in
-                guard let obstacle = situation.observation.streamingObstacle, let leader = situation.leader,
-                    !isRestoringFromArchive(situation)
-                else { return nil }
-                return .endCycle(.notStreaming(leader: leader, obstacle))
-            },
+        ] + RejoinLeaderRules.rulesForRunningReplica + StalledReplicaRules.rules + [
             Rule(
                 "no-action",
                 "If this member is a replica that follows the leader, no action is needed (HA-132)."
             ) { situation in
                 endCycleAsReplica(situation)
-            },
+            }
         ])
 
     private static func endCycleAsReplica(_ situation: Situation) -> Decision? {

@@ -123,7 +123,7 @@ enum RejoinLeaderRules {
             situation.settings.removeDataDirectoryOnRewindFailure
                 || situation.settings.removeDataDirectoryOnDivergedTimelines
         else { return nil }
-        return .act(.startJob(.reinitialize(from: cloneSource(situation))), because: .reinitializingDiverged)
+        return reinitialize(situation)
     }
 
     private static let cloneIfDiverged = Rule(
@@ -139,7 +139,7 @@ enum RejoinLeaderRules {
             serverToCompareTimelinesWith(situation) != nil, situation.leader != nil,
             situation.settings.removeDataDirectoryOnDivergedTimelines
         else { return nil }
-        return .act(.startJob(.reinitialize(from: cloneSource(situation))), because: .reinitializingDiverged)
+        return reinitialize(situation)
     }
 
     private static let waitForManualReinit = Rule(
@@ -170,6 +170,14 @@ enum RejoinLeaderRules {
         if let remote = situation.settings.standbyCluster { return remote.hasRemoteServer ? .remote : nil }
         guard let leader = situation.leader, leader != situation.me else { return nil }
         return .member(leader)
+    }
+
+    /// A refused attempt keeps the data directory, so the backoff of ``EmptyDataDirectoryRules`` does not apply.
+    private static func reinitialize(_ situation: Situation) -> Decision {
+        if let failure = situation.ruleState.cloneFailure, let left = situation.remainingBackoff(failure) {
+            return .endCycle(.cloneFailed(failure.reason), again: left)
+        }
+        return .act(.startJob(.reinitialize(from: cloneSource(situation))), because: .reinitializingDiverged)
     }
 
     /// Returns the clone source for a reinitialization.

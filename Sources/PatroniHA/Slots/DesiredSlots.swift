@@ -93,7 +93,8 @@ package struct DesiredSlots: Sendable, Hashable {
     }
 
     private mutating func addPermanentSlots(_ context: SlotContext) {
-        guard context.tags.isEligibleForPromotion else { return }
+        // A leader that is tagged `nofailover` keeps its logical slots, because they could not be created again.
+        guard context.tags.isEligibleForPromotion || context.isLeader else { return }
         for (name, value) in PermanentSlots.configured(context.cluster).pairs {
             guard PermanentSlots.isValidName(name) else {
                 warnings.append("Invalid permanent replication slot name '\(name)'")
@@ -105,7 +106,9 @@ package struct DesiredSlots: Sendable, Hashable {
                 let position = context.cluster.status.slots?[name]
                 logical[name] = LogicalSlot(database: database, plugin: plugin, position: position)
             case .physical(let clusterType):
-                guard context.matchesClusterType(clusterType), name != context.me.slotName, physical[name] == nil else {
+                guard context.tags.isEligibleForPromotion, context.matchesClusterType(clusterType),
+                    name != context.me.slotName, physical[name] == nil
+                else {
                     continue
                 }
                 let cascading = context.cluster.members.first {

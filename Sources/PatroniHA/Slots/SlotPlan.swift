@@ -3,7 +3,7 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// A replication slot that exists on the server. The query excludes temporary and failover slots.
+/// A replication slot that exists on the server. The query excludes temporary slots.
 package struct ExistingSlot: Sendable, Hashable {
     package enum Kind: Sendable, Hashable {
         case physical
@@ -22,6 +22,8 @@ package struct ExistingSlot: Sendable, Hashable {
     package var isLost: Bool
     /// The oldest transaction whose catalog rows a logical slot needs.
     package var catalogXmin: TransactionID?
+    /// Whether the slot has the `failover` option, with which PostgreSQL manages it (HA-283).
+    package var isFailover = false
 
     package init(
         name: String, kind: Kind = .physical, isActive: Bool = false, restartLSN: LSN? = nil,
@@ -70,17 +72,20 @@ package enum SlotPlan {
     /// Returns the actions that turn the existing slots into the desired slots. `mayDropSlotsHoldingBackVacuum` allows
     /// dropping unused slots that hold back vacuum. The caller sets it if the cluster has a leader, unless this member
     /// is the leader and still awaits promotion (HA-280). `spared` lists the unmanaged slots that must not be dropped
-    /// yet (see ``UnmanagedSlots``).
+    /// yet (see ``UnmanagedSlots``). `history` lists the logical slots that must not be created (see
+    /// ``LogicalSlotHistory``).
     package static func actions(
         desired: DesiredSlots, existing: [ExistingSlot], ignored: IgnoredSlots, isPaused: Bool,
         mayDropSlotsHoldingBackVacuum: Bool,
-        isPrimary: Bool = false, spared: Set<String> = []
+        isPrimary: Bool = false, spared: Set<String> = [], history: Set<String> = []
     ) -> [SlotAction] {
         var actions: [SlotAction] = []
         var remaining: [String: ExistingSlot] = [:]
         for slot in existing {
             remaining[slot.name] = slot
-            guard let reason = dropReason(slot, desired, mayDropSlotsHoldingBackVacuum) else { continue }
+            guard !slot.isFailover, let reason = dropReason(slot, desired, mayDropSlotsHoldingBackVacuum) else {
+                continue
+            }
             if isKeptAfterInvalidation(slot, desired, isPrimary: isPrimary) { continue }
             let isOurs = (desired.physical[slot.name] != nil || desired.logical[slot.name] != nil) && reason != .walLost
             if !isOurs, isPaused || ignored.matches(slot, isPrimary: isPrimary) { continue }
@@ -104,12 +109,12 @@ package enum SlotPlan {
         }
         for (name, slot) in desired.logical.sorted(by: { $0.key < $1.key }) {
             if let present = remaining[name] {
-                guard !isPrimary, !present.isActive, !present.isLost, present.kind == slot.kind,
+                guard !isPrimary, !present.isActive, !present.isFailover, !present.isLost, present.kind == slot.kind,
                     let position = slot.position,
                     let confirmed = present.confirmedLSN, confirmed < position
                 else { continue }
                 actions.append(.advanceLogical(name, database: slot.database, to: position))
-            } else if isPrimary {
+            } else if isPrimary, !history.contains(name) {
                 actions.append(.createLogical(name, slot))
             }
         }

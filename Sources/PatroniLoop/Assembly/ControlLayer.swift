@@ -36,7 +36,7 @@ struct ControlLayer {
             postgres: state.postgres, jobs: state.jobs, jobRunner: services.jobRunner,
             jobDispatcher: operations.jobDispatcher, requests: state.requests,
             observations: leadership.observationBuilder,
-            deletionCheck: services.deletionCheck, drill: failoverDrill, flightRecord: state.flightRecord,
+            drill: failoverDrill, flightRecord: state.flightRecord,
             wakeUp: state.wakeUp, time: ports.time, log: ports.logger)
         scheduler = CycleScheduler(
             config: state.config, lease: state.lease, requests: state.requests, requestExecutor: requestExecutor,

@@ -51,8 +51,7 @@ struct ServiceLayer {
             config: state.config, postgres: state.postgres, lease: state.lease, requests: state.requests,
             wakeUp: state.wakeUp, postmaster: ports.server.postmaster, time: ports.time, log: ports.logger)
         deletionCheck = DataDeletionCheck(
-            config: state.config, lease: state.lease, dcs: ports.dcs, monitor: ports.server.monitor,
-            restorer: ports.server.restorer, time: ports.time)
+            config: state.config, lease: state.lease, dcs: ports.dcs, monitor: ports.server.monitor, time: ports.time)
         upgradePlan = ReplacementPlanClient(
             config: state.config, cluster: state.cluster, lease: state.lease, dcs: ports.dcs, time: ports.time,
             log: ports.logger)

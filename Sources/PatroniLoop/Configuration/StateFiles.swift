@@ -45,6 +45,8 @@ final class StateFiles {
 
     private var owner: String { "\(config.local.scope)/\(config.memberName)" }
 
+    var hasSavedPlans: Bool { savedDCSState.map { $0.plans != OperationPlans() } == true }
+
     /// Restores the DCS state that the previous agent process has seen last. A file of another member is ignored.
     func loadLastSeenDCSState() async {
         let directory = config.local.postgres.dataDirectory

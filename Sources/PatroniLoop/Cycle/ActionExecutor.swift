@@ -174,13 +174,18 @@ final class ActionExecutor {
     /// The newest timeline ID stays reserved, so that it is not reused and no member detects a rollback of the DCS.
     private func clearTimelineHistory() async -> WriteOutcome {
         guard let state = cluster.current else { return .conflict }
-        let deadline = lease.dcsRequestDeadline()
-        if state.newestReservedTimeline != state.newestTimeline {
-            let outcome = await dcs.claimTimeline(
-                state.newestTimeline, after: state.newestReservedTimeline, by: deadline)
-            guard outcome.isWritten else { return outcome }
+        if case let outcome = await reserveTimelines(upTo: state.newestTimeline, in: state), !outcome.isWritten {
+            return outcome
         }
-        return await dcs.writeHistory(TimelineHistory(rows: []), over: state.history, by: deadline)
+        return await dcs.writeHistory(TimelineHistory(rows: []), over: state.history, by: lease.dcsRequestDeadline())
+    }
+
+    private func reserveTimelines(upTo timeline: Timeline?, in state: Cluster) async -> WriteOutcome {
+        guard let timeline, timeline > state.newestReservedTimeline ?? Timeline(1) else { return .written(nil) }
+        let outcome = await dcs.claimTimeline(
+            timeline, after: state.newestReservedTimeline, by: lease.dcsRequestDeadline())
+        if outcome.isWritten { cluster.recordReservedTimeline(timeline) }
+        return outcome
     }
 
     /// Repairs the DCS after it has lost changes. Restores the reserved timeline ID and empties the standby list in
@@ -188,13 +193,8 @@ final class ActionExecutor {
     /// every cycle checks and rewrites them.
     private func repairKeysAfterDCSRollback(isolation: isolated any Actor = #isolation) async -> WriteOutcome {
         guard let rollback = cluster.rollbackDetector.rollback, let state = cluster.current else { return .conflict }
-        if let timeline = rollback.newestTimelineBeforeRollback, timeline > state.newestReservedTimeline ?? Timeline(1)
-        {
-            let outcome = await dcs.claimTimeline(
-                timeline, after: state.newestReservedTimeline, by: lease.dcsRequestDeadline())
-            guard outcome.isWritten else { return outcome }
-            cluster.recordReservedTimeline(timeline)
-        }
+        let reservation = await reserveTimelines(upTo: rollback.newestTimelineBeforeRollback, in: state)
+        guard reservation.isWritten else { return reservation }
         let isSyncCurrent = state.sync == rollback.syncBeforeRollback && state.sync.leader?.matches(me) == true
         if settings.managesSynchronousStandbys, !isSyncCurrent {
             let outcome = await syncReplication.writeSyncKey(

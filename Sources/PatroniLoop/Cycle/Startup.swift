@@ -119,6 +119,8 @@ final class Startup {
         await restorer.recoverAfterAgentExit()
         try await loadFailoverState()
         await upgrader.recoverAfterAgentExit()
+        // If the first cycle finds the DCS empty, the data directory determines whether the saved plans still apply.
+        if stateFiles.hasSavedPlans { await postgresObserver.refresh() }
         if await stateFiles.loadOtherMembersMarker() { leaseKeeper.record(.clusterHasHadOtherMembers) }
         flightRecord.loadInBackground()
         lostWALReporter.loadInBackground()

@@ -57,8 +57,7 @@ final class DCSRollbackHandler {
             "the DCS has lost changes that this member has already seen: it was restored or re-created, or keys were deleted"
         )
         let deadline = leaderLockReclaimDeadline
-        let ownData: ControlData? =
-            if case .initialized(let control) = postgres.latest.directory { control } else { nil }
+        let ownData = postgres.hasReadDirectory ? postgres.latest.directory : .inaccessible("it has not been read yet")
         cluster.recordRollback(to: restored, at: now, ttl: settings.ttl, reclaimDeadline: deadline, ownData: ownData)
         duplicates.recordDCSRollback()
         syncPlanner.reset()

@@ -12,19 +12,16 @@ final class DataDeletionCheck {
     private let lease: LeaseStatus
     private let dcs: any DCSClient
     private let monitor: any ServerMonitoring
-    private let restorer: any ClusterRestoring
     private let time: any TimeSource
 
     init(
         config: ActiveConfiguration, lease: LeaseStatus, dcs: any DCSClient, monitor: any ServerMonitoring,
-        restorer: any ClusterRestoring,
         time: any TimeSource
     ) {
         self.config = config
         self.lease = lease
         self.dcs = dcs
         self.monitor = monitor
-        self.restorer = restorer
         self.time = time
     }
 
@@ -35,19 +32,6 @@ final class DataDeletionCheck {
     /// Returns nil if the data can be deleted and cloned from `source`, or the reason why it must be kept.
     func reasonToKeepData(cloningFrom source: CloneSource) async -> String? {
         await deletionObstacle(cloningFrom: source).map { "not removing the data directory: \($0)" }
-    }
-
-    /// Like ``reasonToKeepData(cloningFrom:)``, for a clone that is written in place instead of being staged.
-    func reasonNotToReinitialize(from source: CloneSource) async -> String? {
-        if config.local.postgres.replicaCreationMethods == ["basebackup"],
-            await restorer.hasPreviousTablespaceFiles()
-        {
-            return """
-                not removing the data directory: a base backup requires empty tablespace directories, but they contain \
-                the data from before a restore. HINT: Run "patronictl restore --delete-previous --member \(me)" first.
-                """
-        }
-        return await reasonToKeepData(cloningFrom: source)
     }
 
     /// Returns why the data must not be deleted for a clone from `source`, or nil. The DCS is read again, because the

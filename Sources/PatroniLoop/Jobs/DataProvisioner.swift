@@ -58,50 +58,62 @@ final class DataProvisioner {
         try await postmaster.start(.standby(.remote(remote)), timeout: config.local.postgres.startTimeout)
     }
 
-    func clone(from source: CloneSource, isolation: isolated any Actor = #isolation) async throws(JobFailure) {
+    func clone(
+        from source: CloneSource, using method: CloneMethod = .automatic, isolation: isolated any Actor = #isolation
+    )
+        async throws(JobFailure)
+    {
         try await upgradeFiles.switchBinariesIfUpgraded()
         switch source {
-        case .backup: try await bootstrapper.clone(from: nil)
+        case .backup: try await bootstrapper.clone(ClonePlan(from: nil))
         case .remote: try await bootstrapper.clone(from: try settings.requireRemoteSource())
         case .leader(let name), .replica(let name):
-            let member = try cluster.requireMember(name)
-            try await bootstrapper.clone(from: member)
+            try await bootstrapper.clone(
+                ClonePlan(from: try cluster.requireMember(name), using: method, in: cluster.lastKnown))
         }
         await upgradeFiles.switchBinariesForNewData()
     }
 
-    /// Replaces the data by using the configured replica creation methods.
-    func reinitialize(from source: CloneSource, isolation: isolated any Actor = #isolation) async throws(JobFailure) {
-        try await discardData(beforeCloningFrom: source)
-        try await clone(from: source)
-    }
-
-    /// Replaces the data with a base backup of the leader.
-    func reinitialize(fromLeader name: MemberName, isolation: isolated any Actor = #isolation) async throws(JobFailure)
+    func reinitialize(from source: CloneSource, using method: CloneMethod, isolation: isolated any Actor = #isolation)
+        async throws(JobFailure)
     {
-        let leader = try cluster.requireMember(name)
-        try await discardData(beforeCloningFrom: .leader(leader.name))
-        try await upgradeFiles.switchBinariesIfUpgraded()
-        try await bootstrapper.cloneByBaseBackup(of: leader)
-        await upgradeFiles.switchBinariesForNewData()
+        try await discardData(beforeCloningFrom: source, using: method)
+        try await clone(from: source, using: method)
     }
 
     /// Deletes the data of a stopped server, and takes a base backup. The caller has verified that the data is expendable.
     func overwrite(withBaseBackupOf leader: Member, isolation: isolated any Actor = #isolation) async throws(JobFailure)
     {
+        if let reason = await cloneObstacle(from: leader.name, using: .baseBackup) { throw JobFailure(reason) }
         try await bootstrapper.removeDataDirectory()
-        try await upgradeFiles.switchBinariesIfUpgraded()
-        try await bootstrapper.cloneByBaseBackup(of: leader)
-        await upgradeFiles.switchBinariesForNewData()
+        try await clone(from: .leader(leader.name), using: .baseBackup)
+    }
+
+    /// Returns why the data must not be deleted for this clone, or nil. `method` is nil if the clone is staged elsewhere.
+    func reasonToKeepData(cloningFrom source: CloneSource, using method: CloneMethod?) async -> String? {
+        var obstacle: String?
+        switch (source, method) {
+        case (.leader(let name), let method?), (.replica(let name), let method?):
+            obstacle = await cloneObstacle(from: name, using: method)
+        default: break
+        }
+        // This check comes last, because the leader can fail during the other one.
+        return await deletionCheck.reasonToKeepData(cloningFrom: source) ?? obstacle
+    }
+
+    private func cloneObstacle(from name: MemberName, using method: CloneMethod) async -> String? {
+        let plan = ClonePlan(from: cluster.lastKnown?.member(name), using: method, in: cluster.lastKnown)
+        return await bootstrapper.cloneObstacle(for: plan).map { "not removing the data directory: \($0)" }
     }
 
     /// Stops PostgreSQL and invalidates the data directory, after verifying that the clone source is available. A server
     /// that does not stop in time is killed (HA-412).
-    private func discardData(beforeCloningFrom source: CloneSource) async throws(JobFailure) {
+    private func discardData(beforeCloningFrom source: CloneSource, using method: CloneMethod) async throws(JobFailure)
+    {
         _ = try await upgradeFiles.findUpgradedBinaries()
         await publisher.beginSyncStandbyOptOut()
         defer { publisher.endSyncStandbyOptOut() }
-        if let reason = await deletionCheck.reasonNotToReinitialize(from: source) { throw JobFailure(reason) }
+        if let reason = await reasonToKeepData(cloningFrom: source, using: method) { throw JobFailure(reason) }
         try await stopReplica()
         let leader =
             source == .remote

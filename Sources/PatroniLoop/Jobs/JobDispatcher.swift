@@ -33,16 +33,29 @@ final class JobDispatcher {
         self.restores = restores
     }
 
-    /// Starts a job. Returns its future outcome, or nil if another job is current. `allowsDataDeletion` is true if an operator has
+    /// Starts a job. Returns its future outcome, or nil if another job is current. `requestedMethod` is set if an operator has
     /// requested a reinitialization.
     @discardableResult
-    func start(_ job: Job, allowsDataDeletion: Bool = false, isolation: isolated any Actor = #isolation)
+    func start(_ job: Job, requestedMethod: CloneMethod? = nil, isolation: isolated any Actor = #isolation)
         -> PendingValue<JobOutcome>?
     {
-        jobRunner.start(job) { await self.execute(job, allowsDataDeletion: allowsDataDeletion, isolation: isolation) }
+        jobRunner.start(job) { await self.execute(job, requestedMethod: requestedMethod, isolation: isolation) }
     }
 
-    private func execute(_ job: Job, allowsDataDeletion: Bool, isolation: isolated any Actor = #isolation) async
+    /// Returns why a reinitialization must not begin, or nil.
+    func reasonToKeepData(before job: Job, using method: CloneMethod) async -> String? {
+        let source: CloneSource
+        switch job {
+        case .reinitialize(let from): source = from
+        case .reinitializeFromLeader(let leader): source = .leader(leader)
+        default: return nil
+        }
+        // Replaced data stays in place during its base backup, unless there is no room.
+        let isStaged = upgrades.activator.hasReplacedData || restores.activator.hasReplacedData
+        return await provisioner.reasonToKeepData(cloningFrom: source, using: isStaged ? nil : method)
+    }
+
+    private func execute(_ job: Job, requestedMethod: CloneMethod?, isolation: isolated any Actor = #isolation) async
         -> JobOutcome
     {
         do throws(JobFailure) {
@@ -59,12 +72,14 @@ final class JobDispatcher {
             case .clone(let source): try await provisioner.clone(from: source)
             case .reinitialize where upgrades.activator.hasReplacedData,
                 .reinitializeFromLeader where upgrades.activator.hasReplacedData:
-                try await upgrades.activator.rebuildReplica(allowsDeletion: allowsDataDeletion)
+                try await upgrades.activator.rebuildReplica(allowsDeletion: requestedMethod != nil)
             case .reinitialize where restores.activator.hasReplacedData,
                 .reinitializeFromLeader where restores.activator.hasReplacedData:
-                try await restores.activator.rebuildReplica(allowsDeletion: allowsDataDeletion)
-            case .reinitialize(let source): try await provisioner.reinitialize(from: source)
-            case .reinitializeFromLeader(let leader): try await provisioner.reinitialize(fromLeader: leader)
+                try await restores.activator.rebuildReplica(allowsDeletion: requestedMethod != nil)
+            case .reinitialize(let source):
+                try await provisioner.reinitialize(from: source, using: requestedMethod ?? .automatic)
+            case .reinitializeFromLeader(let leader):
+                try await provisioner.reinitialize(from: .leader(leader), using: .baseBackup)
             case .checkDivergence(let source): return .divergenceChecked(try await divergence.check(against: source))
             case .rewind(let source): return try await divergence.rewind(from: source)
             case .majorUpgrade: try await upgrades.coordinator.run(.switching)

@@ -56,7 +56,7 @@ final class ClusterCache {
     func restore(_ detector: DCSRollbackDetector) { rollbackDetector = detector }
 
     func recordRollback(
-        to cluster: Cluster, at now: Moment, ttl: Duration, reclaimDeadline: Moment?, ownData: ControlData?
+        to cluster: Cluster, at now: Moment, ttl: Duration, reclaimDeadline: Moment?, ownData: DataDirectoryState
     ) {
         rollbackDetector.recordRollback(
             to: cluster, at: now, ttl: ttl, reclaimDeadline: reclaimDeadline, ownData: ownData)

@@ -75,6 +75,8 @@ final class ObservationBuilder {
             failsafe: failsafe.snapshotForRules)
         observation.site = config.local.site
         observation.streamingObstacle = walReceiver.streamingObstacle
+        observation.backupReplayFailure = server.backupReplay?.failure
+        observation.backupReplayTarget = server.backupReplay?.target
         observation.failedUpstream = cascade.failedUpstream
         observation.watchdogProblem = leaseGuard.stepDownReason
         observation.sealedFailover = seals.snapshotForRules

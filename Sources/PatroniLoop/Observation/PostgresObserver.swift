@@ -51,6 +51,7 @@ final class PostgresObserver {
             directory: postgres.latest.directory, status: .unresponsive("the PostgreSQL status check timed out"),
             slotLSNs: postgres.latest.slotLSNs, parametersPendingRestart: postgres.latest.parametersPendingRestart)
         timedOut.isUnconfirmedClone = postgres.latest.isUnconfirmedClone
+        timedOut.backupReplay = postgres.latest.backupReplay
         // If a query from an earlier cycle is still running, wait for it to finish. Its result is stale, so a new query
         // follows.
         if let pendingQuery, await pendingQuery.value(by: deadline, time: time) == nil { return timedOut }

@@ -6,6 +6,8 @@ import PatroniSupport
 
 final class PostgresStateCache {
     private(set) var latest = ServerObservation(directory: .empty, status: .stopped)
+    /// False while the directory in ``latest`` is only the initial value, which a query that times out repeats.
+    private(set) var hasReadDirectory = false
     /// When the status query of the last cycle began.
     private(set) var observedAt: Moment
     /// Whether a replica creation method works without a leader. It is updated only while the data directory is empty.
@@ -29,6 +31,7 @@ final class PostgresStateCache {
     /// Stores the result of a status query. If `start` is nil, ``observedAt`` is left unchanged.
     func record(_ state: ServerObservation, queriedAt start: Moment? = nil) {
         latest = state
+        if state.directory != .empty || state.status == .stopped { hasReadDirectory = true }
         if let start { observedAt = start }
     }
 

@@ -56,7 +56,8 @@ final class ReplacementChecks {
                 guard let restore = request.restore, let identifier = state.systemIdentifier else {
                     throw JobFailure("the request contains no target, or the cluster is not initialized")
                 }
-                let plan = ClusterRestore(restore, of: identifier, at: time.wallTime, after: state.restore)
+                var plan = ClusterRestore(restore, of: identifier, at: time.wallTime, after: state.restore)
+                plan.restoredBytes = request.restoredBytes
                 return await check(plan, in: state, with: restorer)
             case .listPreviousData: return await restorer.listPreviousData()
             case .deletePreviousData:

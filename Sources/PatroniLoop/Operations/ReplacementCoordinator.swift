@@ -78,8 +78,8 @@ final class ReplacementCoordinator<Plan: ReplacementPlan> {
         case .verifyStagedData:
             guard stored.canSwitch(to: await replacer.stagingState()) else { throw JobFailure("no data is staged") }
         case .prepareStop: try await replacer.prepareStop()
-        // pg_upgrade migrates a logical slot only if its consumer has received all WAL.
-        case .stopPrimary where Plan.kind == .upgrade: try await postmaster.stopKeepingWALSenders(of: plans.memberNames)
+        case .stopPrimary where Plan.kind == .upgrade:
+            try await postmaster.stopForUpgrade(keepingWALSendersOf: plans.memberNames)
         case .stopPrimary: try await postmaster.stop(.fast, by: nil)
         case .convert:
             next = try await perform(for: &stored) { [replacer, plan = stored] _ throws(JobFailure) in

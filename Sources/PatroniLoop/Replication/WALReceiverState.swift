@@ -17,6 +17,8 @@ struct WALReceiverState {
     /// standby.
     private(set) var stalledSince: Moment?
     private var streamingSince: Moment?
+    /// A replica can need WAL from its upstream server before it accepts connections.
+    private var startingSince: Moment?
     private var remainingWakeUps = 0
     /// Why the upstream server sends no WAL, according to the last diagnosis.
     private(set) var streamingObstacle: StreamingFailure?
@@ -34,10 +36,13 @@ struct WALReceiverState {
     }
 
     mutating func observe(_ status: ServerStatus, at now: Moment) {
+        startingSince = status == .starting ? startingSince ?? now : nil
         switch status {
         // The state of the receiver is unknown.
         case .starting, .unresponsive: return
-        case .running(let server) where !server.isPrimary: break
+        case .running(let server) where !server.isPrimary:
+            // A diagnosis from before the replica accepted connections no longer applies.
+            if stalledSince == nil { (streamingObstacle, diagnosedAt) = (nil, nil) }
         case .running, .stopped:
             self = WALReceiverState()
             return
@@ -68,7 +73,8 @@ struct WALReceiverState {
         // Diagnose less often if the required WAL has been removed. That WAL does not come back, and the upstream
         // server logs every attempt.
         let retryInterval = if case .walRemoved = streamingObstacle { max(interval, .seconds(60)) } else { interval }
-        guard let stalledSince, now - stalledSince >= interval, diagnosedAt.map({ now - $0 >= retryInterval }) ?? true
+        guard let since = stalledSince ?? startingSince, now - since >= interval,
+            diagnosedAt.map({ now - $0 >= retryInterval }) ?? true
         else { return false }
         diagnosedAt = now
         return true
@@ -76,7 +82,9 @@ struct WALReceiverState {
 
     /// Records why the receiver is stalled. Returns true if the cause has changed.
     mutating func recordDiagnosis(_ result: StreamingFailure?) -> Bool {
-        guard stalledSince != nil, diagnosedAt != nil, result != streamingObstacle else { return false }
+        guard stalledSince ?? startingSince != nil, diagnosedAt != nil, result != streamingObstacle else {
+            return false
+        }
         streamingObstacle = result
         // The obstacle has been removed, so the receiver should retry immediately.
         if result == nil { remainingWakeUps = max(remainingWakeUps, 1) }

@@ -105,11 +105,11 @@ package struct AgentBackend: APIBackend {
 
     package func deleteScheduledRestart() async -> Bool { await agent.cancelScheduledRestart() }
 
-    package func reinitialize(force: Bool, fromLeader: Bool) async -> ReinitRefusal? {
-        if let reason = await agent.reasonToKeepData(force: force, fromLeader: fromLeader) {
+    package func reinitialize(_ request: ReinitRequest) async -> ReinitRefusal? {
+        if let reason = await agent.reasonToKeepData(request) {
             return ReinitRefusal(reason)
         }
-        return await agent.reinitialize(force: force, fromLeader: fromLeader)
+        return await agent.reinitialize(request)
     }
 
     package func checkUpgrade(_ request: UpgradeRequest) async -> PrecheckReport {

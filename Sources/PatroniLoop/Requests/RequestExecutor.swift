@@ -17,7 +17,6 @@ final class RequestExecutor {
     private let jobDispatcher: JobDispatcher
     private let requests: RequestQueue
     private let observations: ObservationBuilder
-    private let deletionCheck: DataDeletionCheck
     private let drill: FailoverDrill
     private let flightRecord: FlightRecordKeeper
     private let wakeUp: WakeUpSignal
@@ -26,7 +25,7 @@ final class RequestExecutor {
 
     init(
         postgres: PostgresStateCache, jobs: JobStatus, jobRunner: JobRunner, jobDispatcher: JobDispatcher,
-        requests: RequestQueue, observations: ObservationBuilder, deletionCheck: DataDeletionCheck,
+        requests: RequestQueue, observations: ObservationBuilder,
         drill: FailoverDrill, flightRecord: FlightRecordKeeper, wakeUp: WakeUpSignal, time: any TimeSource, log: Logger
     ) {
         self.postgres = postgres
@@ -35,7 +34,6 @@ final class RequestExecutor {
         self.jobDispatcher = jobDispatcher
         self.requests = requests
         self.observations = observations
-        self.deletionCheck = deletionCheck
         self.drill = drill
         self.flightRecord = flightRecord
         self.wakeUp = wakeUp
@@ -67,20 +65,19 @@ final class RequestExecutor {
 
     /// Returns why a reinitialization must not delete this member's data, or nil. The check runs before the job starts,
     /// so that the operator receives the reason in the response. The job repeats the check.
-    func reasonToKeepData(force: Bool, fromLeader: Bool) async -> String? {
-        switch observations.evaluate(.reinitialize(force: force, fromLeader: fromLeader)) {
-        case .startJob(.reinitialize(let source), _): await deletionCheck.reasonNotToReinitialize(from: source)
-        case .startJob(.reinitializeFromLeader(let leader), _):
-            await deletionCheck.reasonNotToReinitialize(from: .leader(leader))
-        case .startJob, .refused: nil
-        }
+    func reasonToKeepData(_ request: ReinitRequest) async -> String? {
+        guard case .startJob(let job, _) = evaluate(request) else { return nil }
+        return await jobDispatcher.reasonToKeepData(before: job, using: request.method)
+    }
+
+    private func evaluate(_ request: ReinitRequest) -> OperatorRequestOutcome {
+        observations.evaluate(.reinitialize(force: request.isForced, fromLeader: request.method == .baseBackup))
     }
 
     /// Returns nil once the job has started, or the reason for the refusal.
-    func reinitialize(force: Bool, fromLeader: Bool, isolation: isolated any Actor = #isolation) async -> ReinitRefusal?
-    {
+    func reinitialize(_ request: ReinitRequest, isolation: isolated any Actor = #isolation) async -> ReinitRefusal? {
         await requests.submit(ifClosed: ReinitRefusal(RequestQueue.closedMessage)) {
-            .reinitialize(force: force, fromLeader: fromLeader, $0)
+            .reinitialize(request, $0)
         }
     }
 
@@ -102,8 +99,8 @@ final class RequestExecutor {
         while let request = requests.dequeue() {
             switch request {
             case .restart(let restart, let caller): caller.resume(returning: startRestart(restart))
-            case .reinitialize(let force, let fromLeader, let caller):
-                caller.resume(returning: await startReinitialization(force: force, fromLeader: fromLeader))
+            case .reinitialize(let request, let caller):
+                caller.resume(returning: await startReinitialization(request))
             case .failoverDrill(let caller):
                 caller.resume(returning: requests.isClosed ? RequestQueue.closedMessage : await drill.start())
             }
@@ -147,17 +144,17 @@ final class RequestExecutor {
         }
     }
 
-    private func startReinitialization(force: Bool, fromLeader: Bool, isolation: isolated any Actor = #isolation) async
+    private func startReinitialization(_ request: ReinitRequest, isolation: isolated any Actor = #isolation) async
         -> ReinitRefusal?
     {
         if requests.isClosed { return ReinitRefusal(RequestQueue.closedMessage) }
-        switch observations.evaluate(.reinitialize(force: force, fromLeader: fromLeader)) {
+        switch evaluate(request) {
         case .refused(.alreadyInProgress(let job)):
             return ReinitRefusal(OperatorRequestRefusal.alreadyInProgress(job).text, isJobInProgress: true)
         case .refused(let refusal): return ReinitRefusal(refusal.text)
         case .startJob(let job, let jobToCancel):
             if jobToCancel != nil { await jobRunner.cancel() }
-            guard jobDispatcher.start(job, allowsDataDeletion: true) != nil else {
+            guard jobDispatcher.start(job, requestedMethod: request.method) != nil else {
                 return ReinitRefusal(Self.busyMessage)
             }
             flightRecord.record(.jobRequested(job))

@@ -13,7 +13,7 @@ final class RequestQueue {
     /// A request whose caller waits for the response. A `String` response is the reason for a refusal.
     enum Request {
         case restart(RestartRequest, CheckedContinuation<RestartResponse, Never>)
-        case reinitialize(force: Bool, fromLeader: Bool, CheckedContinuation<ReinitRefusal?, Never>)
+        case reinitialize(ReinitRequest, CheckedContinuation<ReinitRefusal?, Never>)
         case failoverDrill(CheckedContinuation<String?, Never>)
     }
 

@@ -112,6 +112,7 @@ final class StatusBoard {
         snapshot.programVersion = .current
         snapshot.diagnosticConditions = server.diagnosticConditions
         snapshot.slotProblems = server.slotProblems
+        snapshot.backupReplay = server.backupReplay
         snapshot.sealedFailoverCounts = sealedFailoverCounts
         // Add the unresponsive members to this leader's entry directly, because its member key in the cached cluster
         // state is up to two cycles old.

@@ -123,7 +123,7 @@ final class StatusPublisher {
         }
         if lease.isValid {
             member.sealedFailoverStatus?.unresponsiveMembers = heartbeatFailures.persistentlyFailingMembers
-            member.invalidatedSlots = server.invalidatedSlots.isEmpty ? nil : server.invalidatedSlots
+            member.slotsWithoutPosition = server.slotsWithoutPosition.isEmpty ? nil : server.slotsWithoutPosition
         }
         member.pendingRestart = !server.parametersPendingRestart.isEmpty
         member.pendingRestartReason = server.parametersPendingRestart.isEmpty ? nil : server.parametersPendingRestart

@@ -10,12 +10,11 @@ package protocol Bootstrapping: Sendable {
     func bootstrap(_ settings: BootstrapSettings) async throws(JobFailure)
     /// Moves the files of a failed bootstrap aside. The files are never deleted (HA-055).
     func setAsideFailedBootstrap() async
-    /// Creates a replica of `source`. If `source` is nil, only replica creation methods that need no source are used.
-    func clone(from source: Member?) async throws(JobFailure)
+    func clone(_ plan: ClonePlan) async throws(JobFailure)
+    /// Returns why ``clone(_:)`` could not begin once this member's data is deleted, or nil if no reason is known.
+    func cloneObstacle(for plan: ClonePlan) async -> String?
     /// Creates a replica of the primary that this standby cluster follows (HA-057).
     func clone(from remote: StandbyClusterSource) async throws(JobFailure)
-    /// Creates a replica of `leader` with a base backup, regardless of the configured methods (HA-159).
-    func cloneByBaseBackup(of leader: Member) async throws(JobFailure)
     /// Clears ``ServerObservation/isUnconfirmedClone``. Returns false if that could not be saved.
     func confirmClone(by deadline: Moment) async -> Bool
     /// Returns whether a configured replica creation method works from a backup alone (HA-065).

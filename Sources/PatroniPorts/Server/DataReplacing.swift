@@ -25,7 +25,7 @@ package protocol DataReplacing<Plan>: Sendable {
     func complete(_ plan: Plan) async -> Plan
 
     /// Stages a base backup of the leader of a committed plan. PostgreSQL must be stopped. Returns false if the data
-    /// directory has to be deleted first and `deletion` allows that.
+    /// directory has to be deleted first and `deletion` allows that, or if it contains nothing worth keeping.
     func stageBaseBackup(of leader: Member, _ plan: Plan, deletion: OldDataDeletion) async throws(JobFailure) -> Bool
 
     func stagingState() async -> StagingState
@@ -57,8 +57,7 @@ package protocol MajorUpgrading: DataReplacing where Plan == MajorUpgrade {
 
 /// A restore keeps the previous data for an undo. Only ``deletePreviousData()`` deletes it.
 package protocol ClusterRestoring: DataReplacing where Plan == ClusterRestore {
-    /// Whether previous data occupies a tablespace location, which a base backup requires to be empty.
-    func hasPreviousTablespaceFiles() async -> Bool
+
     func listPreviousData() async -> PrecheckReport
     func deletePreviousData() async -> PrecheckReport
 }

@@ -15,6 +15,9 @@ package protocol PostmasterControl: Sendable {
     /// replication clients are disconnected only if they make no progress. Use it if the receivers cannot get the
     /// remaining WAL from this server later. PostgreSQL ends a dead connection after `wal_sender_timeout`.
     func stopKeepingWALSenders(of members: [MemberName]) async throws(JobFailure)
+    /// Like ``stopKeepingWALSenders(of:)``, and also keeps the evidence of what the logical consumers have confirmed. A
+    /// major upgrade migrates a slot only if its consumer has every change.
+    func stopForUpgrade(keepingWALSendersOf members: [MemberName]) async throws(JobFailure)
     /// During ``stopKeepingWALSenders(of:)``, terminates the physical WAL senders of these members. A sender that has sent
     /// WAL since the previous call is spared.
     func terminateWALSenders(of members: [MemberName]) async

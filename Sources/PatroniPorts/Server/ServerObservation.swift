@@ -13,8 +13,8 @@ package struct ServerObservation: Sendable {
     package var logicalSlotsToCopy: [String]
     /// The reason why each desired slot is missing or unusable, keyed by slot name.
     package var slotProblems: [String: String] = [:]
-    /// The permanent logical slots that PostgreSQL has invalidated on this primary.
-    package var invalidatedSlots: [String] = []
+    /// See ``Member/slotsWithoutPosition``.
+    package var slotsWithoutPosition: [String] = []
     /// The `old_value` and `new_value` of each parameter whose change requires a restart (CFG-277).
     package var parametersPendingRestart: JSONObject
     /// The point at which the running server's timeline began. It is nil on timeline 1 and if the history file is unreadable.
@@ -34,6 +34,7 @@ package struct ServerObservation: Sendable {
     package var isSuspended = false
     /// Whether the data directory was cloned or restored, and ``Bootstrapping/confirmClone(by:)`` has not been called since.
     package var isUnconfirmedClone = false
+    package var backupReplay: BackupReplayStatus?
     package var diagnosticConditions = ServerDiagnosticConditions()
 
     package init(
@@ -65,4 +66,14 @@ package struct ServerObservation: Sendable {
         else { return false }
         return checkpointed < timeline
     }
+}
+
+/// A replica that was restored from a backup, and has not yet replayed the WAL up to the start of its rebuild.
+package struct BackupReplayStatus: Sendable, Hashable {
+    /// The leader's LSN at the start of the rebuild.
+    package var target: LSN
+    /// Why the replica cannot reach the target.
+    package var failure: String?
+
+    package init(target: LSN, failure: String? = nil) { (self.target, self.failure) = (target, failure) }
 }

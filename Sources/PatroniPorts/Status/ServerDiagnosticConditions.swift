@@ -9,10 +9,14 @@ package struct ServerDiagnosticConditions: Sendable, Hashable {
     package var recoveryMinApplyDelay: String?
     /// Why the last attempt to run pg_rewind was postponed.
     package var rewindObstacle: String?
-    /// The logical failover slots that consumers can use if this server is or becomes the primary. Empty unless
-    /// `manage_synchronized_standby_slots` is on.
+    /// The logical failover slots that consumers can use if this server is or becomes the primary. Only the
+    /// permanent slots are listed, unless `manage_synchronized_standby_slots` is on.
     package var failoverSlots: [String] = []
+    /// Whether each permanent logical slot of this member is usable.
+    package var permanentLogicalSlots: [String: Bool] = [:]
     package var rebuild: RebuildProgress?
+    /// The method of the latest rebuild, with the reason for it. Nil unless backups are set up.
+    package var rebuildMethod: String?
 
     package init(
         directoryOnFullVolume: String? = nil, recoveryMinApplyDelay: String? = nil, rewindObstacle: String? = nil

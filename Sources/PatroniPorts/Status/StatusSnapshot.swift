@@ -38,6 +38,7 @@ package struct StatusSnapshot: Sendable, Hashable {
     package var pendingRestartReason: JSONObject?
     /// Why a slot that this member should have is missing or unusable, by slot name.
     package var slotProblems: [String: String] = [:]
+    package var backupReplay: BackupReplayStatus?
     package var scheduledRestart: ScheduledRestart?
     package var diagnosticConditions = ServerDiagnosticConditions()
 

@@ -151,12 +151,32 @@ struct Bootstrapper {
 
     // MARK: Creating a replica
 
-    func clone(from source: Member?) async throws(JobFailure) {
-        try await clone(from: source, onlyBaseBackup: false)
+    func clone(_ plan: ClonePlan) async throws(JobFailure) {
+        let restores =
+            plan.method == .repository
+            || plan.method == .automatic && !instance.settings.hasExplicitReplicaCreationMethods
+        try await createReplica(restoringFor: restores ? plan : nil) {
+            creation throws(ReplicaCreationError) in
+            try await creation.create(from: plan.source?.endpoint, onlyBaseBackup: plan.method == .baseBackup)
+        }
     }
 
-    func cloneByBaseBackup(of leader: Member) async throws(JobFailure) {
-        try await clone(from: leader, onlyBaseBackup: true)
+    func cloneObstacle(for plan: ClonePlan) async -> String? {
+        guard let source = plan.source?.endpoint.map(ServerAddress.init),
+            let version = await instance.binaries.majorVersion(by: time.now + .seconds(10))
+        else { return nil }
+        let server = instance.server(version: version * 10000)
+        if plan.method == .repository { return await rebuilder.restoreObstacle(for: server, plan) }
+        let creation = ReplicaCreation(
+            server, instance.binaries, in: instance.cluster.standbyCluster, logger: log, time: time)
+        guard plan.method == .baseBackup || !creation.hasCustomMethod else { return nil }
+        // A restore from the repository can fail, and then needs a base backup too.
+        let obstacle = await creation.baseBackupObstacle(from: source)
+        // A clone that fails on another replica is repeated on the leader.
+        guard obstacle != nil, let leader = plan.leader?.endpoint, leader != plan.source?.endpoint else {
+            return obstacle
+        }
+        return await creation.baseBackupObstacle(from: ServerAddress(leader))
     }
 
     func clone(from remote: StandbyClusterSource) async throws(JobFailure) {
@@ -171,17 +191,9 @@ struct Bootstrapper {
         ).worksWithoutSourceMember
     }
 
-    private func clone(from source: Member?, onlyBaseBackup: Bool) async throws(JobFailure) {
-        let restores = !onlyBaseBackup && !instance.settings.hasExplicitReplicaCreationMethods
-        try await createReplica(restoringFor: restores ? source?.endpoint : nil) {
-            creation throws(ReplicaCreationError) in
-            try await creation.create(from: source?.endpoint, onlyBaseBackup: onlyBaseBackup)
-        }
-    }
-
-    /// If `source` is set, the backup repository is tried before `copy`.
+    /// If `plan` is set, the backup repository is tried before `copy`.
     private func createReplica(
-        restoringFor source: Endpoint? = nil, by copy: (ReplicaCreation) async throws(ReplicaCreationError) -> String
+        restoringFor plan: ClonePlan? = nil, by copy: (ReplicaCreation) async throws(ReplicaCreationError) -> String
     ) async throws(JobFailure) {
         try await instance.readVersionFromBinaries()
         try await preparer.correctPermissions()
@@ -191,9 +203,10 @@ struct Bootstrapper {
         var creation = ReplicaCreation(server, relaying, in: instance.cluster.standbyCluster, logger: log, time: time)
         creation.progress = progress
         progress.end(.fetchWAL)
+        progress.method = nil
         try await instance.adoptDataDirectory { () async throws(JobFailure) in
             var isRestored = false
-            if let source { isRestored = try await rebuilder.restoreBackup(for: server, source: ServerAddress(source)) }
+            if let plan { isRestored = try await rebuilder.restoreBackup(for: server, plan) }
             do throws(ReplicaCreationError) {
                 if isRestored { try await creation.prepareNewDataDirectory() } else { _ = try await copy(creation) }
             } catch { throw JobFailure(error.description) }

@@ -50,7 +50,7 @@ package struct ExternalDirectory: Sendable, Hashable {
         case .tablespace: return name.hasPrefix(version.map { "PG_\($0)_" } ?? "PG_")
         case .wal:
             if ["archive_status", "summaries", "RECOVERYXLOG", "RECOVERYHISTORY"].contains(name) { return true }
-            if name == WALReserve.fileName { return true }
+            if AgentFile(rawValue: "pg_wal/\(name)") != nil { return true }
             // The names of WAL segments and history files start with the timeline ID.
             let number = name.prefix { $0.isHexDigit }
             return name.hasPrefix("xlogtemp.") || number.count == 24 || number.count == 8 && name.contains(".history")

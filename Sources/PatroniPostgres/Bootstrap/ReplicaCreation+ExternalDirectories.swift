@@ -8,20 +8,13 @@ import PatroniSupport
 import SystemPackage
 
 extension ReplicaCreation {
+    private static let keptDataHint =
+        "If a restore has kept that data, run \"patronictl restore\" with --delete-previous or --delete-copy."
+
     /// Writes the clone marker, listing the external directories that are still empty. Returns a warning for each
     /// directory that is not empty and will block the clone.
     func recordCloneStart(from source: ServerAddress?, _ arguments: [String] = []) async -> [String] {
-        var directories: [ExternalDirectory] = []
-        if let source {
-            directories = await localTablespacePaths(of: source, baseBackupArguments: arguments).map {
-                ExternalDirectory(kind: .tablespace, path: FilePath($0))
-            }
-        }
-        for argument in arguments where argument.hasPrefix("--waldir=") {
-            directories.append(
-                ExternalDirectory(kind: .wal, path: FilePath(String(argument.dropFirst("--waldir=".count)))))
-        }
-        let (data, all) = (server.files.dataDirectory, directories)
+        let (data, all) = (server.files.dataDirectory, await destinations(from: source, arguments))
         return await offPool { () -> [String] in
             let nonEmpty = all.filter {
                 FileReading.exists($0.path) && (try? FileReading.entryNames(in: $0.path))?.isEmpty != true
@@ -39,11 +32,56 @@ extension ReplicaCreation {
                 let alternative = ", or relocate the tablespace with the basebackup option \"tablespace-mapping\""
                 return """
                     directory "\(directory.path)" is not empty and will not be cleared: the agent deletes only files \
-                    that it copied there in an earlier base backup. HINT: Empty the directory if no other \
+                    that it copied there in an earlier base backup. HINT: \(Self.keptDataHint) Otherwise empty the directory if no other \
                     server uses it\(directory.kind == .tablespace ? alternative : "").
                     """
             }
         }
+    }
+
+    /// Returns why pg_basebackup could not begin once this member's files are removed, or nil.
+    func baseBackupObstacle(from source: ServerAddress) async -> String? {
+        do throws(SQLError) {
+            _ = try await UpstreamServer(server.settings.replicationConnection(to: source), time: time)
+        } catch {
+            return "could not open a replication connection to \(source): \(error)"
+        }
+        let data = server.files.dataDirectory
+        let destinations = await destinations(from: source, ToolOptions(baseBackupOptions, forbidden: []).arguments)
+        let remaining = await offPool { () -> FilePath? in
+            let (own, version) = ((try? ExternalDirectory.all(of: data)) ?? [], DataDirectoryVersion.read(data))
+            // A source that accepts only replication connections does not report its tablespaces.
+            let assumed = destinations.contains { $0.kind == .tablespace } ? [] : own.filter { $0.kind == .tablespace }
+            for directory in destinations + assumed {
+                let isOwn = own.contains { FileReading.areSameFile($0.path, directory.path) }
+                let names = (try? FileReading.entryNames(in: directory.path)) ?? []
+                if let name = names.first(where: { !isOwn || !directory.isClusterFile($0, version: version) }) {
+                    return directory.path.appending(name)
+                }
+            }
+            return nil
+        }
+        return remaining.map {
+            """
+            a base backup requires empty tablespace and WAL directories, but "\($0)" is not part of this member's data. HINT: \
+            \(Self.keptDataHint) Otherwise move it elsewhere. If backups are set up, you can also use --from-repository.
+            """
+        }
+    }
+
+    /// Returns the directories that a clone writes to outside the data directory.
+    private func destinations(from source: ServerAddress?, _ arguments: [String]) async -> [ExternalDirectory] {
+        var directories: [ExternalDirectory] = []
+        if let source {
+            directories = await localTablespacePaths(of: source, baseBackupArguments: arguments).map {
+                ExternalDirectory(kind: .tablespace, path: FilePath($0))
+            }
+        }
+        for argument in arguments where argument.hasPrefix("--waldir=") {
+            directories.append(
+                ExternalDirectory(kind: .wal, path: FilePath(String(argument.dropFirst("--waldir=".count)))))
+        }
+        return directories
     }
 
     func removeCloneMarker() async {

@@ -54,6 +54,8 @@ package struct ReplicaCreation: Sendable {
     /// Whether any replica creation method works without a running member to clone from (HA-065).
     var worksWithoutSourceMember: Bool { methods.contains(where: worksWithoutSourceMember) }
 
+    var hasCustomMethod: Bool { methods.contains { $0 != "basebackup" } }
+
     private func worksWithoutSourceMember(_ method: String) -> Bool {
         method != "basebackup"
             && server.settings.replicaMethodSections[method]?["no_leader"].flatMap(Tags.parseBoolean) == true
@@ -125,7 +127,7 @@ package struct ReplicaCreation: Sendable {
         method == "basebackup" && !baseBackupOptions.contains { $0.name == "no-sync" }
     }
 
-    private var baseBackupOptions: [CommandLineToolOption] {
+    var baseBackupOptions: [CommandLineToolOption] {
         server.settings.replicaMethodSections["basebackup"].flatMap(CommandLineToolOption.read) ?? []
     }
 

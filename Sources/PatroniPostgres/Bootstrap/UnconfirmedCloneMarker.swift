@@ -1,13 +1,14 @@
 // A marker file in a data directory that was created from a backup or from another server. All functions perform
 // blocking I/O.
 
+import PatroniConfiguration
 import PatroniPlatform
 import SystemPackage
 
 /// Records that the data directory has been replaced since a leader last added this member to `/sync`. The new data might
 /// lack commits that the previous data had.
 enum UnconfirmedCloneMarker {
-    private static func path(in data: FilePath) -> FilePath { data.appending("patroni.cloned") }
+    private static func path(in data: FilePath) -> FilePath { AgentFile.unconfirmedClone.path(in: data) }
 
     /// Whether the directory contains a base backup that PostgreSQL has not started on, whichever tool has restored it.
     static func hasBackupLabel(in data: FilePath) -> Bool { FileReading.exists(data.appending("backup_label")) }

@@ -1,5 +1,6 @@
 // Checks the owner and mode of the data directory, which must both be correct for PostgreSQL to start.
 
+import PatroniConfiguration
 import PatroniPlatform
 import SystemPackage
 
@@ -82,14 +83,10 @@ package enum DataDirectoryAccess {
     /// Sets the mode of the agent's own files in the data directory to 0600 or 0640, to match the directory's group
     /// access. Earlier releases always used 0600. This call blocks.
     static func correctAgentFileModes(in path: FilePath) {
-        for name in (try? FileReading.entryNames(in: path)) ?? [] where agentFiles.contains(name) {
+        for name in (try? FileReading.entryNames(in: path)) ?? [] where AgentFile(rawValue: name) != nil {
             try? FileOwnership.setMode(GroupAccess.fileMode(in: path), of: path.appending(name))
         }
     }
-
-    private static let agentFiles: Set = [
-        "patroni.dynamic.json", "patroni.dcs", "patroni.lease", "patroni.others", "patroni.seal",
-    ]
 
     private static func ownership(_ path: FilePath) throws(DataDirectoryAccessError) -> FileOwnership? {
         do throws(FileError) { return try FileOwnership.of(path) } catch { throw .unreadable(error) }

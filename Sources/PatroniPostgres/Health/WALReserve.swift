@@ -1,6 +1,7 @@
 // A file that reserves space on the WAL volume, so that PostgreSQL can recover after the volume has filled up.
 
 import Glibc
+import PatroniConfiguration
 import PatroniPlatform
 import SystemPackage
 
@@ -9,10 +10,7 @@ struct WALReserve: Sendable {
     let walDirectory: FilePath
     let size: Int64
 
-    /// Backups skip the contents of `pg_wal`, and pg_rewind does not copy a file with this prefix.
-    static let fileName = "pgsql_tmp.reserve"
-
-    var path: FilePath { walDirectory.appending(Self.fileName) }
+    var path: FilePath { walDirectory.appending(AgentFile.walReserve.name) }
 
     private var currentSize: Int64 {
         var info = stat()

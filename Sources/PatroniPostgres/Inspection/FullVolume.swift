@@ -3,7 +3,7 @@
 import Glibc
 import SystemPackage
 
-enum FullVolume {
+package enum FullVolume {
     /// The free space below which a volume counts as full: one WAL segment of the default size. PostgreSQL deletes a
     /// segment that it could not write completely, so a volume can have almost this much free space after a write has
     /// failed.
@@ -16,7 +16,7 @@ enum FullVolume {
     }
 
     /// Returns whether an error message from PostgreSQL, one of its tools or the agent reports ENOSPC or EDQUOT.
-    static func isOutOfSpaceError(in message: String) -> Bool {
+    package static func isOutOfSpaceError(in message: String) -> Bool {
         message.contains("No space left on device") || message.contains("quota exceeded")
     }
 

@@ -30,6 +30,7 @@ final class ServerMonitor {
     private let upgrade: any UpgradeStateReporting
     private let rebuilder: any ReplicaRebuilding
     private let rebuildProgress: RebuildTracker
+    private let backupReplay: BackupReplay
     private let liveness: LivenessMonitor
     private let dataSize: DatabaseSizeCache
     private let snapshotWait: SnapshotWaitProbe
@@ -65,6 +66,7 @@ final class ServerMonitor {
         self.upgrade = upgrade
         self.rebuilder = rebuilder
         rebuildProgress = base.rebuildProgress
+        backupReplay = base.backupReplay
         changeEvents = base.cycleTriggerStream
         liveness = LivenessMonitor(time: base.time)
         dataSize = DatabaseSizeCache(time: base.time)
@@ -112,14 +114,14 @@ final class ServerMonitor {
             timelineOrigin: await timelineStart(of: status.running, by: deadline),
             connectAddress: connections.runningAddress?.connectAddress,
             stagedUpgradedClusterID: upgrade.stagedClusterIdentifier)
-        observation.invalidatedSlots = slots.invalidatedSlots
+        observation.slotsWithoutPosition = slots.slotsWithoutPosition
         observation.hasPreUpgradeDataCopy = upgrade.hasOldClusterCopyToDelete
         observation.hasPromotionRequest = await promotion.updatePendingRequest(for: status, by: deadline)
         observation.isSuspended = tracker.postmaster?.isSuspended == true
         observation.isUnconfirmedClone = await isUnconfirmedClone(by: deadline)
         observation.diagnosticConditions = await conditions(by: deadline)
         if instance.cluster.useSlots, status.running != nil { observation.slotProblems = slots.problemsBySlotName }
-        return observation
+        return await backupReplay.addingStatus(to: observation, by: deadline)
     }
 
     /// Returns the last known value if the disk does not respond in time.
@@ -203,7 +205,9 @@ final class ServerMonitor {
         conditions.recoveryMinApplyDelay = await connections.statusInspector.applyDelay
         conditions.rewindObstacle = rewinder.rewindRetryReason
         conditions.failoverSlots = slots.failoverSlots
+        conditions.permanentLogicalSlots = slots.permanentLogicalSlots
         conditions.rebuild = rebuildProgress.progress
+        conditions.rebuildMethod = rebuildProgress.method
         return conditions
     }
 

@@ -77,7 +77,20 @@ final class SnapshotWaitProbe {
         else { return nil }
         return WaitingReplica(
             wal: instance.settings.dataDirectory.appending("pg_wal"), timeline: timeline, checkpoint: checkpoint,
-            consistent: consistent, isStreaming: isStreaming, version: instance.version ?? 130_000)
+            consistent: consistent, isStreaming: isStreaming, version: instance.version ?? 130_000,
+            currentFile: processes.compactMap(\.fileBeingReplayed).first)
+    }
+
+    /// Returns the start of the segment that a starting replica is replaying or waiting for, and whether it is waiting.
+    func replayPosition(of postmaster: Postmaster) async -> (segmentStart: LSN, isWaiting: Bool)? {
+        let processes = await postmaster.children()
+        guard let file = processes.compactMap(\.fileBeingReplayed).first else { return nil }
+        let start = await offPool { [wal = instance.settings.dataDirectory.appending("pg_wal")] () -> LSN? in
+            let files = try? WALDirectory(wal, timelines: [])
+            return files?.segment(named: file).flatMap { files?.start(of: $0) }
+        }
+        guard let start else { return nil }
+        return (start, await Self.wait(among: processes) == .newWAL)
     }
 
     /// Returns nil if the startup process is computing or waiting for the disk.
@@ -98,9 +111,17 @@ private struct WaitingReplica: Sendable {
     let consistent: LSN
     let isStreaming: Bool
     let version: Int
+    /// See ``ServerProcess/fileBeingReplayed``.
+    let currentFile: String?
 
     /// Returns the replica's status, or nil if its WAL does not reach the consistent point. This call blocks.
     func scanWAL(onRead: @escaping @Sendable () -> Void) -> RunningServer? {
+        // After a rewind, `pg_wal` can have the consistent point, but lack WAL before it.
+        if let currentFile, let files = try? WALDirectory(wal, timelines: [timeline], onRead: onRead),
+            let segment = files.segment(named: currentFile), files.start(of: segment + 1) < consistent
+        {
+            return nil
+        }
         // If the WAL ends at the consistent point, its last page might not contain the start of a record.
         let end =
             UnreplayedWALScanner.findEnd(in: wal, from: max(checkpoint, consistent), on: timeline, onRead: onRead)

@@ -73,7 +73,7 @@ package struct WALDirectory: WALSource, Sendable {
         return nil
     }
 
-    private func segment(named file: String) -> UInt64? {
+    func segment(named file: String) -> UInt64? {
         guard file.utf8.count == 24, let high = UInt32(file.dropFirst(8).prefix(8), radix: 16),
             let low = UInt32(file.suffix(8), radix: 16)
         else { return nil }

@@ -39,6 +39,13 @@ struct ServerProcess: Sendable, Hashable {
         title.firstRange(of: " streaming ").flatMap { LSN(String(title[$0.upperBound...].prefix { $0 != " " })) }
     }
 
+    /// The WAL file that the startup process is replaying or waiting for, from a title such as `startup waiting for
+    /// 000000010000000000000003`. Nil if `update_process_title` is off.
+    var fileBeingReplayed: String? {
+        guard isStartupProcess else { return nil }
+        return title.split { $0 == " " }.map { String($0) }.last { $0.count == 24 && $0.allSatisfy(\.isHexDigit) }
+    }
+
     /// The WAL file that is being archived, from a title such as `archiver archiving 000000010000000000000003`.
     var fileBeingArchived: String? {
         title.firstRange(of: "archiver archiving ").map { String(title[$0.upperBound...].prefix { $0 != " " }) }

@@ -6,7 +6,7 @@ import PatroniPorts
 import PatroniSupport
 import SystemPackage
 
-/// From ``prepare()`` until ``complete(with:)``, the data directory counts as incomplete, even if the agent exits and
+/// From ``prepare()`` until ``complete(with:replayingTo:)``, the data directory counts as incomplete, even if the agent exits and
 /// the restore program finishes alone. All methods block.
 package struct DeltaRestoreTarget: Sendable {
     /// The restore program must add this setting to `postgresql.auto.conf` before it writes the control file.
@@ -87,14 +87,15 @@ package struct DeltaRestoreTarget: Sendable {
     }
 
     /// Turns the restored backup into the data directory of a new replica.
-    package func complete(with files: SourceFiles) throws(JobFailure) {
+    package func complete(with files: SourceFiles, replayingTo target: ReplayTarget) throws(JobFailure) {
         do throws(FileError) {
+            try target.write(in: data)
             try files.install(in: data)
             try CloneMarker.remove(data)
         } catch { throw JobFailure(error.description) }
     }
 
-    /// Whether the restore program has finished, but ``complete(with:)`` has not run.
+    /// Whether the restore program has finished, but ``complete(with:replayingTo:)`` has not run.
     static func isUnfinished(_ data: FilePath) -> Bool {
         guard UnconfirmedCloneMarker.hasBackupLabel(in: data), !FileReading.exists(data.appending("postmaster.opts")),
             let text = try? FileReading.text(data.appending("postgresql.auto.conf"))

@@ -19,6 +19,7 @@ package final class RebuildTracker: Sendable {
     private static let publishingInterval = Duration.seconds(2)
 
     private let state = Mutex<State?>(nil)
+    private let methodDescription = Mutex<String?>(nil)
     private let time: any TimeSource
     private let startCycle: @Sendable () -> Void
 
@@ -32,6 +33,12 @@ package final class RebuildTracker: Sendable {
         guard let state = state.withLock({ $0 }) else { return nil }
         let remaining = state.estimatedEnd.map { $0 - time.now }.flatMap { $0 >= .zero ? $0.wholeSeconds + 1 : nil }
         return RebuildProgress(state.step, percentage: Int(state.fraction * 100), remainingSeconds: remaining)
+    }
+
+    /// See ``ServerDiagnosticConditions/rebuildMethod``.
+    package var method: String? {
+        get { methodDescription.withLock { $0 } }
+        set { methodDescription.withLock { $0 = newValue } }
     }
 
     package func begin(_ step: RebuildProgress.Step) {

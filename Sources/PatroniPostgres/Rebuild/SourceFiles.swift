@@ -18,7 +18,7 @@ package struct SourceFiles: Sendable {
     /// The files that describe the state of one data directory.
     private static let statePrefixes = [
         "PG_VERSION", "backup_label", "backup_manifest", "tablespace_map", "postmaster.", "standby.signal",
-        "recovery.signal", ".s.PGSQL.",
+        "recovery.signal", ".s.PGSQL.", AgentFile.replayTarget.name,
     ]
 
     /// It uses only the functions that pg_rewind requires.

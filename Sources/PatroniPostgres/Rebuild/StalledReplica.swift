@@ -34,7 +34,11 @@ package struct StalledReplica: Sendable {
         let directory = base.instance.settings.dataDirectory
         let backupStart = current == nil ? await offPool { Self.backupStart(in: directory) } : nil
         // pg_rewind sets the minimum recovery point to the source's position, which is ahead of the local WAL.
-        let recorded = control.backupStart == nil ? control.minimumRecoveryEnd : control.checkpoint
+        var recorded = control.backupStart == nil ? control.minimumRecoveryEnd : control.checkpoint
+        // The end of an earlier backup in the WAL clears `backupStart` too soon.
+        if current == nil, let position = await base.snapshotWait.replayPosition(of: postmaster) {
+            recorded = recorded.map { min($0, position.segmentStart) }
+        }
         guard let replayed = current ?? backupStart ?? recorded, replayed > .zero,
             !postmaster.hasExited
         else { return nil }

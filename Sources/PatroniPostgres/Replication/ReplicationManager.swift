@@ -19,6 +19,7 @@ struct ReplicationManager {
     private let log: Logger
     private let controller: PostmasterController
     private let rebuilder: any ReplicaRebuilding
+    private let snapshotWait: SnapshotWaitProbe
 
     init(_ base: BaseComponents, controller: PostmasterController, rebuilder: any ReplicaRebuilding) {
         instance = base.instance
@@ -30,6 +31,7 @@ struct ReplicationManager {
         log = base.log
         self.controller = controller
         self.rebuilder = rebuilder
+        snapshotWait = base.snapshotWait
     }
 
     /// Returns whether the replica needs a reload or a restart to follow `upstream`. Recovery settings that the agent
@@ -146,20 +148,44 @@ struct ReplicationManager {
 
     func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamingFailure? {
         if await preferRespondingHost(of: upstream, by: deadline) { return nil }
-        guard let server = try? await instance.server(),
-            let running = try? await connections.statusInspector.queryRunningServer(by: deadline),
-            let standby = running.standby,
-            let timeline = running.timeline, let size = await connections.walSegmentSize(by: deadline)
-        else { return nil }
+        guard let server = try? await instance.server() else { return nil }
         let recovery = writer.recoverySettings(for: upstream, server)
         guard let connection = recovery.upstream else { return nil }
-        let position = standby.position.rawValue
-        let obstacle = await StreamProbe(
-            upstream: connection, slot: recovery.parameters["primary_slot_name"], timeline: timeline,
-            startLSN: LSN(position - position % size)
-        ).findStreamingObstacle(by: deadline, time: time)
+        let obstacle: StreamingFailure?
+        if let running = try? await connections.statusInspector.queryRunningServer(by: deadline) {
+            guard let standby = running.standby, let timeline = running.timeline,
+                let size = await connections.walSegmentSize(by: deadline)
+            else { return nil }
+            let position = standby.position.rawValue
+            obstacle = await StreamProbe(
+                upstream: connection, slot: recovery.parameters["primary_slot_name"], timeline: timeline,
+                startLSN: LSN(position - position % size)
+            ).findStreamingObstacle(by: deadline, time: time)
+        } else {
+            obstacle = await findRemovedWAL(forStartFrom: connection, by: deadline)
+        }
         // A cascading replica tries the leader first.
         return upstream.member?.role == .primary ? obstacle.flatMap(rebuilder.reinterpret) : obstacle
+    }
+
+    /// Returns the upstream server's error if it has removed the segment that a starting replica is waiting for. For
+    /// example, pg_rewind succeeds even if its source lacks the WAL after the fork.
+    private func findRemovedWAL(forStartFrom connection: ConnectionString, by deadline: Moment) async
+        -> StreamingFailure?
+    {
+        guard let postmaster = tracker.runningPostmaster, await postmaster.status(by: deadline) == .starting,
+            let first = await snapshotWait.replayPosition(of: postmaster), first.isWaiting
+        else { return nil }
+        // PostgreSQL tries `pg_wal`, `restore_command` and streaming again within `wal_retrieve_retry_interval`.
+        await time.sleep(until: time.now + .seconds(6))
+        guard let second = await snapshotWait.replayPosition(of: postmaster), second == first,
+            let source = try? await UpstreamServer(connection, time: time)
+        else { return nil }
+        // The segment in which a timeline ends is read from its successor.
+        let segment = first.segmentStart.rawValue / source.segmentSize
+        let timeline = source.history.rows.first { segment < $0.switchpoint.rawValue / source.segmentSize }?.timeline
+        let obstacle = await source.streamingObstacle(atSegment: segment, on: timeline ?? source.timeline)
+        return if case .walRemoved = obstacle { obstacle } else { nil }
     }
 
     /// Moves the first responding upstream host of a standby cluster to the front of the host list, and returns whether

@@ -38,7 +38,7 @@ struct PartialRewindMarker: Sendable {
 
     /// pg_rewind deletes the first file before it has finished, and the directory of the second might be read-only.
     private var recordPaths: [FilePath] {
-        [dataDirectory.appending("patroni.rewinding"), dataDirectory.appendingSuffix(".rewinding")]
+        [AgentFile.partialRewind.path(in: dataDirectory), dataDirectory.appendingSuffix(".rewinding")]
     }
     private static let pipePrefix = "patroni.rewinding_"
 

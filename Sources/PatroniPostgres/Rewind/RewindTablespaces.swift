@@ -91,7 +91,7 @@ package struct RewindTablespaces: Sendable {
 
     private func relink(_ tablespace: ExternalDirectory, to target: FilePath) throws(FileError) {
         guard let link = tablespace.link else { return }
-        let new = dataDirectory.appending("patroni.link")
+        let new = AgentFile.newTablespaceLink.path(in: dataDirectory)
         unlink(new.string)
         if symlink(target.string, new.string) != 0 { throw FileError("create symbolic link", new, .last) }
         try DurableFile.move(new, to: link)

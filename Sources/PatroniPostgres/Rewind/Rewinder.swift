@@ -157,38 +157,7 @@ final class Rewinder {
         guard let endpoint = leader.endpoint else {
             return .postponed("member \"\(leader.name)\" has not published its connection address")
         }
-        let address = ServerAddress(endpoint)
-        // The check comes first, because the source might remove WAL that pg_rewind has already copied.
-        let missingWAL = await findMissingWAL(forRewindFrom: leader, at: address)
-        let outcome = await rewind(from: address, needsCheckpoint: false)
-        guard outcome == .rewound, let reason = missingWAL else { return outcome }
-        let problem = "the rewound data needs WAL that \"\(leader.name)\" does not have: \(reason)"
-        guard keepsDataDirectory else { return .failed(problem, isFinal: true) }
-        // Another upstream server might still have the WAL.
-        log.warning("\(problem). HINT: If the replica does not start, run \"patronictl reinit\".")
-        return outcome
-    }
-
-    /// pg_rewind succeeds even if its source lacks the WAL after the fork, as a source that was cloned later does. The
-    /// server then never becomes consistent. Returns the source's error in that case, and nil if an archive might have
-    /// the WAL or the result is unknown.
-    private func findMissingWAL(forRewindFrom leader: Member, at address: ServerAddress) async -> String? {
-        guard instance.settings.backup?.shared == nil, let server = try? await instance.server(),
-            writer.recoverySettings(for: .member(leader), server).parameters["restore_command"]?.isEmpty != false,
-            let own = try? await instance.controlDataReader.read(by: time.now + .seconds(2)).newestTimeline,
-            let source = try? await UpstreamServer(server.settings.replicationConnection(to: address), time: time),
-            let fork = source.history.rows.last(where: { $0.timeline <= own })
-        else { return nil }
-        let segment = fork.switchpoint.rawValue / source.segmentSize
-        var reason: String?
-        // After several promotions within one segment, only a later timeline has the file.
-        for timeline in source.history.rows.map(\.timeline) + [source.timeline] where timeline > fork.timeline {
-            guard case .walRemoved(let error) = await source.streamingObstacle(atSegment: segment, on: timeline) else {
-                return nil
-            }
-            reason = reason ?? error
-        }
-        return reason
+        return await rewind(from: ServerAddress(endpoint), needsCheckpoint: false)
     }
 
     func rewind(from remote: StandbyClusterSource) async -> RewindOutcome {
@@ -231,7 +200,7 @@ final class Rewinder {
     }
 
     /// False if the configuration allows deleting the data directory after a failed rewind or a divergence. A new clone
-    /// then resolves a full volume or missing WAL without an operator.
+    /// then resolves a full volume without an operator.
     private var keepsDataDirectory: Bool {
         !instance.cluster.removeDataDirectoryOnRewindFailure && !instance.cluster.removeDataDirectoryOnDivergedTimelines
     }

@@ -2,6 +2,7 @@
 
 import Logging
 import PatroniClusterModel
+import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
@@ -199,8 +200,9 @@ struct TimelineHistoryArchiver: Sendable {
     /// false is not proof, because `restore_command` also fails for many reasons other than a missing file.
     private func isInArchive(_ timeline: Timeline) async -> Bool? {
         guard let restoreCommand else { return nil }
-        let copy = files.walDirectory.appending("patroni.history")
-        let line = ArchiveCommand.expand(restoreCommand, path: "pg_wal/patroni.history", file: fileName(timeline))
+        let copy = files.walDirectory.appending(AgentFile.archivedHistory.name)
+        let line = ArchiveCommand.expand(
+            restoreCommand, path: AgentFile.archivedHistory.rawValue, file: fileName(timeline))
         let result = try? await binaries.run(
             "/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "restore", files.dataDirectory.string, line],
             by: time.now + Self.restoreTimeout)

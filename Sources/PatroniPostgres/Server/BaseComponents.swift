@@ -16,6 +16,8 @@ package struct BaseComponents {
     package let connections: ServerConnections
     package let writer: ConfigurationWriter
     package let rebuildProgress: RebuildTracker
+    package let consumerDrain: ConsumerDrain
+    package let backupReplay: BackupReplay
     let scripts: ScriptRunner
     let snapshotWait: SnapshotWaitProbe
     /// Kills the server if the agent cannot stop it in time.
@@ -43,6 +45,9 @@ package struct BaseComponents {
         instance = LocalInstance(configuration, cluster: cluster, binaries: binaries, time: time)
         tracker = PostmasterTracker(instance: instance, fencer: fencer, changes: cycleTrigger, time: time, log: logger)
         connections = ServerConnections(instance: instance, time: time)
+        consumerDrain = ConsumerDrain(connections: connections, time: time, log: logger)
+        backupReplay = BackupReplay(
+            instance: instance, tracker: tracker, changes: cycleTrigger, time: time, log: logger)
         snapshotWait = SnapshotWaitProbe(instance: instance, time: time)
         writer = ConfigurationWriter(instance: instance, tracker: tracker, time: time, log: logger)
     }

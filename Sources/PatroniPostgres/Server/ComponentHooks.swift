@@ -32,9 +32,10 @@ package protocol UpgradeStateReporting: Sendable {
 /// Uses the backup repository for a replica. The methods have no effect if backups are not set up.
 @PostgresActor
 package protocol ReplicaRebuilding: Sendable {
-    /// Fills an empty or incomplete data directory from a backup, for a replica of `source`. Returns false if a base
-    /// backup has to be taken instead.
-    func restoreBackup(for server: LocalServer, source: ServerAddress) async throws(JobFailure) -> Bool
+    /// Fills an empty or incomplete data directory from a backup. Returns false if another method has to be used.
+    func restoreBackup(for server: LocalServer, _ plan: ClonePlan) async throws(JobFailure) -> Bool
+    /// Returns why ``restoreBackup(for:_:)`` would not begin a restore, or nil. It does not change the data.
+    func restoreObstacle(for server: LocalServer, _ plan: ClonePlan) async -> String?
     /// Fetches WAL in the background if the replica needs WAL that its upstream server has removed.
     func fetchMissingWALIfNeeded(for status: ServerStatus)
     /// Reports removed WAL as recoverable, unless the repository has failed to supply it. Returns nil if that WAL

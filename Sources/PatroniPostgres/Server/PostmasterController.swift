@@ -23,6 +23,7 @@ struct PostmasterController {
     private let promotion: PromotionManager
     private let shutdown: ShutdownSupervisor
     private let senders: WALSenderRegistry
+    private let consumerDrain: ConsumerDrain
     private let virtualIP: VirtualIPGuard?
 
     init(
@@ -41,6 +42,7 @@ struct PostmasterController {
         self.promotion = promotion
         shutdown = ShutdownSupervisor(base)
         senders = WALSenderRegistry(base)
+        consumerDrain = base.consumerDrain
         virtualIP = base.virtualIP
     }
 
@@ -77,11 +79,18 @@ struct PostmasterController {
         try await stop(.fast, by: nil, keepingWALSendersOf: members)
     }
 
+    func stopForUpgrade(keepingWALSendersOf members: [MemberName]) async throws(JobFailure) {
+        try await stop(.fast, by: nil, keepingWALSendersOf: members, drainsConsumers: instance.version ?? 0 < 170_000)
+    }
+
     func terminateWALSenders(of members: [MemberName]) async {
         if let postmaster = tracker.runningPostmaster { await senders.terminate(of: members, in: postmaster) }
     }
 
-    private func stop(_ mode: StopMode, by deadline: Moment?, keepingWALSendersOf members: [MemberName]?)
+    private func stop(
+        _ mode: StopMode, by deadline: Moment?, keepingWALSendersOf members: [MemberName]?,
+        drainsConsumers: Bool = false
+    )
         async throws(JobFailure)
     {
         await adoptRunningServer(by: time.now + .seconds(2))
@@ -102,6 +111,7 @@ struct PostmasterController {
         }
         virtualIP?.serverWillStop()
         await connections.closeAll()
+        if drainsConsumers { await consumerDrain.run(on: postmaster) }
         try await shutdown.shutDown(postmaster, mode, by: deadline, consumers: consumers)
         tracker.recordStop()
         writer.forgetWrittenRecoverySettings()

@@ -28,13 +28,15 @@ final class SlotManager {
     private(set) var logicalSlotsToCopy: [String] = []
     /// The reason why each desired slot is missing or unusable, keyed by slot name.
     private(set) var problemsBySlotName: [String: String] = [:]
-    /// See ``ServerObservation/invalidatedSlots``.
-    private(set) var invalidatedSlots: [String] = []
+    /// See ``ServerObservation/slotsWithoutPosition``.
+    private(set) var slotsWithoutPosition: [String] = []
     /// See ``ServerDiagnosticConditions/failoverSlots``.
     private(set) var failoverSlots: [String] = []
     /// The permanent logical slots of this member. A slot is copied only if it matches its definition here (HA-274).
     private var configuredLogicalSlots: [String: LogicalSlot] = [:]
     private var unmanagedSlots = UnmanagedSlots()
+    private var history = LogicalSlotHistory()
+    private var consumers = DivergedConsumerDetector()
     /// The errors in the slot configuration that have already been logged (HA-286, HA-287).
     private var loggedConfigurationErrors: [String] = []
     /// The failures of the last reconciliation. A failure that persists is logged once.
@@ -56,6 +58,11 @@ final class SlotManager {
         }
     }
 
+    /// See ``ServerDiagnosticConditions/permanentLogicalSlots``.
+    var permanentLogicalSlots: [String: Bool] {
+        Dictionary(uniqueKeysWithValues: configuredLogicalSlots.keys.map { ($0, problemsBySlotName[$0] == nil) })
+    }
+
     // MARK: reconciling
 
     func reconcileSlots(_ desired: SlotRequirements, by deadline: Moment) async {
@@ -73,13 +80,19 @@ final class SlotManager {
                     mayCleanHorizons: desired.mayDropSlotsHoldingBackVacuum, connection, by: deadline,
                     worker: worker,
                     spare: { await self.reviewUnmanagedSlots($0, plan, desired) },
-                    suspended: { await self.suspendedSlots(existing: $0, isPrimary: $1, in: desired.cluster) })
+                    updateHistory: { await self.updateHistory(with: $0, isPrimary: $1, plan, desired) })
             }
             slotLSNs = round.slotLSNs
-            // Publish an invalidation immediately, so that the replicas know of it before a failover.
-            if exchange(&invalidatedSlots, with: round.invalidatedSlots.sorted()) != invalidatedSlots {
+            // Publish a change immediately, so that the replicas record it before a failover.
+            if exchange(&slotsWithoutPosition, with: round.slotsWithoutPosition) != slotsWithoutPosition {
                 changes.yield()
             }
+            let updated = try? await connections.withMaintenanceConnection(by: deadline) {
+                connection throws(SQLError) in
+                try await consumers.updated(
+                    after: round, walDirectory: ServerFiles(instance.settings).walDirectory, connection, by: deadline)
+            }
+            consumers = updated ?? consumers
             report(round)
             let missing = (round.slotsToCopy + (await slotsRepairableByCopying(round, desired, by: deadline))).sorted()
             // Start a new HA cycle immediately if a slot was created, because other members are waiting for it. Do the
@@ -92,25 +105,36 @@ final class SlotManager {
             if desired.mayDropSlotsHoldingBackVacuum {
                 await dropLeftoverFailoverSlots(round.staleFailoverSlots, desired, by: deadline)
             }
+            let reportsAll = desired.settings.managesSynchronizedStandbySlots
             failoverSlots =
-                desired.settings.managesSynchronizedStandbySlots ? try await readFailoverSlots(by: deadline) : []
+                reportsAll || round.existing.contains { $0.isFailover && plan.logical[$0.name] != nil }
+                ? try await readFailoverSlots(by: deadline).filter { reportsAll || plan.logical[$0] != nil } : []
         } catch { log.warning("could not synchronize replication slots: \(error)") }
         if await writer.setHotStandbyFeedback(isEnforced: plan.needsHotStandbyFeedback) {
             await scripts.didReload(as: instance.memberRole)
         }
     }
 
-    /// If the list cannot be read or updated, every permanent logical slot is suspended for this pass.
-    private func suspendedSlots(existing: Set<String>, isPrimary: Bool, in cluster: Cluster) async -> Set<String> {
-        // Without a configuration, no slot is created.
-        guard cluster.configuration != nil else { return [] }
-        let configured = PermanentSlots.logicalNames(in: cluster)
-        let published = Set((cluster.status.slots ?? [:]).keys).union(cluster.leaderMember?.invalidatedSlots ?? [])
-        let list = SuspendedSlots(dataDirectory: instance.settings.dataDirectory)
-        return await offPool {
-            (try? list.update(configured: configured, existing: existing, existingUpstream: isPrimary ? [] : published))
-                ?? configured
+    /// The file is read in every pass, because a clone, a rewind or a restore replaces it. If it cannot be read or
+    /// written, no logical slot is created in this pass.
+    private func updateHistory(
+        with existing: [ExistingSlot], isPrimary: Bool, _ plan: DesiredSlots, _ desired: SlotRequirements
+    ) async -> Set<String> {
+        guard desired.cluster.configuration != nil else {
+            history = LogicalSlotHistory()
+            return []
         }
+        let configured = PermanentSlots.logicalNames(in: desired.cluster)
+        let (file, pid) = (SlotHistoryFile(dataDirectory: instance.settings.dataDirectory), tracker.postmaster?.pid)
+        let updated = await offPool { [history] in
+            try? file.update(history, configured: configured) {
+                $0.update(
+                    existing: existing, desired: plan, cluster: desired.cluster,
+                    isStandbyCluster: desired.settings.isStandbyCluster, primaryPID: isPrimary ? pid : nil)
+            }
+        }
+        history = updated ?? LogicalSlotHistory()
+        return updated?.names ?? configured
     }
 
     /// A promotion drops a synchronized slot that is still temporary. The JSON columns exist since PostgreSQL 17.
@@ -159,14 +183,16 @@ final class SlotManager {
             requires WAL that is missing on this member; the slot will be copied again after it has advanced on the \
             primary
             """
-        let failures = round.failures + round.slotsMissingWAL.map { "logical slot \"\($0)\" \(stale)" }
+        var problems = consumers.problemsBySlotName
+        for slot in round.slotsMissingWAL { problems[slot] = stale }
+        let failures = round.failures + consumers.warnings + problems.map { "logical slot \"\($0.key)\" \($0.value)" }
         for failure in failures where !loggedFailures.contains(failure) {
             log.warning("replication slots: \(failure)")
         }
         loggedFailures = Set(failures)
         problemsBySlotName = round.problemsBySlotName.mapValues(Redaction.redactText)
         for slot in round.slotsToCopy { problemsBySlotName[slot] = "has not been copied from the primary yet" }
-        for slot in round.slotsMissingWAL { problemsBySlotName[slot] = stale }
+        problemsBySlotName.merge(problems) { $1 }
     }
 
     /// Returns the logical slots that lack WAL on this replica but would work if copied from the leader again. Other

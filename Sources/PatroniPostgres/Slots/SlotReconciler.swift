@@ -25,8 +25,11 @@ struct SlotReconciliationResult: Sendable, Hashable {
     /// The names of the failover slots left over from this replica's time as the primary. See
     /// ``SlotReconciler/dropStaleFailoverSlots(_:resyncedFrom:_:_:by:time:)``.
     var staleFailoverSlots: [String] = []
-    /// The permanent logical slots that PostgreSQL has invalidated on this primary.
-    var invalidatedSlots: [String] = []
+    /// The slots at the start of the pass.
+    var existing: [ExistingSlot] = []
+    var isPrimary = false
+    /// See ``Member/slotsWithoutPosition``.
+    var slotsWithoutPosition: [String] = []
 
     /// Whether the pass created a slot.
     var hasCreatedSlot: Bool {
@@ -43,22 +46,33 @@ extension SlotReconciliationResult {
     /// A logical slot has no position until its creation is complete, or once it is invalidated, so that no replica
     /// copies it then.
     fileprivate mutating func recordPositions(of slots: [ExistingSlot], _ desired: DesiredSlots, isPrimary: Bool) {
-        for slot in slots {
+        for slot in slots where !slot.isFailover {
             let isPermanent = desired.logical[slot.name]?.kind == slot.kind
             if isPermanent, slot.isLost {
-                if isPrimary { invalidatedSlots.append(slot.name) }
                 problemsBySlotName[slot.name] =
                     isPrimary
-                    ? """
-                    has been invalidated, so its consumer has missed changes. Drop the slot, wait until the agent has \
-                    created it again, and then resynchronize the consumer
-                    """
+                    ? "has been invalidated, so its consumer has missed changes. \(SlotReconciler.replacementAdvice)"
                     : "has been invalidated. The agent copies it again if the primary has a valid slot"
                 continue
             }
             slotLSNs[slot.name] = slot.kind == .physical ? slot.restartLSN : slot.confirmedLSN
             guard isPermanent, slot.confirmedLSN == nil else { continue }
             problemsBySlotName[slot.name] = "is being created. Wait until the open transactions have ended"
+        }
+    }
+
+    /// Reports the slots in a primary's history that no longer exist.
+    fileprivate mutating func recordHistory(_ history: Set<String>, _ desired: DesiredSlots) {
+        slotsWithoutPosition = history.subtracting(slotLSNs.keys).sorted()
+        for name in slotsWithoutPosition where !existing.contains(where: { $0.name == name }) {
+            guard let slot = desired.logical[name] else { continue }
+            let problem = """
+                was not created again, because its consumer could skip commits. Run "SELECT \
+                pg_create_logical_replication_slot('\(name)', \(SQLQuoting.literal(slot.plugin)))" in database \
+                "\(slot.database)", adding any options that the slot had, and then resynchronize the consumer
+                """
+            problemsBySlotName[name] = problem
+            failures.append("logical slot \"\(name)\" \(problem)")
         }
     }
 
@@ -75,32 +89,36 @@ extension SlotReconciliationResult {
 }
 
 enum SlotReconciler {
+    static let replacementAdvice =
+        "Drop the slot, wait until the agent has created it again, and then resynchronize the consumer"
+
     /// A query that lists the replication slots and reports whether the server is in recovery. It returns one row even
-    /// if there are no slots. Temporary slots are omitted (HA-283). Failover slots are listed only if they are
-    /// unsynchronized slots on a replica, because PostgreSQL 17 manages the others itself.
+    /// if there are no slots. Temporary slots are omitted (HA-283).
     private static let slotsQuery = PreparedStatement(
         "patroni_slots",
         """
         SELECT pg_catalog.pg_is_in_recovery(), slot_name, slot_type, active, restart_lsn, xmin IS NOT NULL, wal_status,
-         database, plugin, confirmed_flush_lsn, catalog_xmin, pg_catalog.to_jsonb(slot)->>'failover'
-        FROM (SELECT 1) AS always LEFT JOIN pg_catalog.pg_replication_slots AS slot
-        ON NOT temporary AND (pg_catalog.to_jsonb(slot)->>'failover' IS DISTINCT FROM 'true'
-         OR pg_catalog.to_jsonb(slot)->>'synced' = 'false' AND pg_catalog.pg_is_in_recovery())
+         database, plugin, confirmed_flush_lsn, catalog_xmin, pg_catalog.to_jsonb(slot)->>'failover',
+         pg_catalog.to_jsonb(slot)->>'synced'
+        FROM (SELECT 1) AS always LEFT JOIN pg_catalog.pg_replication_slots AS slot ON NOT temporary
         """)
 
     static func fetchSlots(
         _ connection: SQLConnection, by deadline: Moment
     ) async throws(SQLError) -> (slots: [ExistingSlot], leftovers: [String], isPrimary: Bool) {
         let rows = try await connection.query(slotsQuery, by: deadline)
-        let leftovers = rows.filter { $0[11] == "true" && $0[3] == "f" }.compactMap { $0[1] }
+        let leftovers = rows.filter { $0[0] == "t" && $0[11] == "true" && $0[3] == "f" && $0[12] == "false" }.compactMap
+        { $0[1] }
         let slots = rows.compactMap { row -> ExistingSlot? in
-            guard let name = row[1], row[11] != "true" else { return nil }
+            guard let name = row[1] else { return nil }
             let isLogical = row[2] == "logical"
-            return ExistingSlot(
+            var slot = ExistingSlot(
                 name: name, kind: isLogical ? .logical(database: row[7] ?? "", plugin: row[8] ?? "") : .physical,
                 isActive: row[3] == "t", restartLSN: row[4].flatMap { LSN($0) },
                 confirmedLSN: row[9].flatMap { LSN($0) }, holdsBackVacuum: row[5] == "t",
                 isLost: row[6] == "lost", catalogXmin: TransactionID(row[10]))
+            slot.isFailover = row[11] == "true"
+            return slot
         }
         return (slots, leftovers, rows.first?[0] == "f")
     }
@@ -109,9 +127,8 @@ enum SlotReconciler {
     /// receives all existing slots except those in `ignore_slots`.
     typealias RetentionFilter = @Sendable (_ slots: [ExistingSlot]) async -> Set<String>
 
-    /// A callback that receives the names of the slots that remain after the pass, and returns those of the slots that
-    /// must not be created.
-    typealias SuspensionFilter = @Sendable (_ existing: Set<String>, _ isPrimary: Bool) async -> Set<String>
+    /// A callback that records the existing slots in the ``LogicalSlotHistory``, and returns its names.
+    typealias HistoryUpdate = @Sendable (_ existing: [ExistingSlot], _ isPrimary: Bool) async -> Set<String>
 
     /// Runs one pass: reads the slots, plans the actions and performs them. A failed action does not prevent the
     /// others. Logical slots are created and advanced by `worker`, for which the pass waits only briefly.
@@ -119,37 +136,41 @@ enum SlotReconciler {
         _ desired: DesiredSlots, ignored: IgnoredSlots, isPaused: Bool, mayCleanHorizons: Bool,
         _ connection: SQLConnection, by deadline: Moment, worker: LogicalSlotWorker? = nil,
         spare: RetentionFilter? = nil,
-        suspended: SuspensionFilter? = nil
+        updateHistory: HistoryUpdate? = nil
     ) async throws(SQLError) -> SlotReconciliationResult {
-        let (slots, leftovers, isPrimary) = try await fetchSlots(connection, by: deadline)
+        let (all, leftovers, isPrimary) = try await fetchSlots(connection, by: deadline)
+        let slots = all.filter { !$0.isFailover }
+        let history = await updateHistory?(all, isPrimary) ?? []
         var result = SlotReconciliationResult()
-        result.staleFailoverSlots = leftovers
+        (result.existing, result.isPrimary, result.staleFailoverSlots) = (all, isPrimary, leftovers)
         if !isPrimary {
             result.slotsToCopy = SlotPlan.missingLogicalSlots(desired, existing: slots)
             for slot in slots where desired.logical[slot.name] != nil {
                 result.catalogXmins[slot.name] = slot.catalogXmin
             }
-            let copies = slots.filter { desired.logical[$0.name]?.kind == $0.kind && !$0.isLost }
-            if !copies.isEmpty, let oldest = await oldestWAL(connection, by: deadline) {
-                result.oldestWAL = oldest
-                result.slotsMissingWAL = copies.filter { $0.restartLSN ?? oldest < oldest }.map(\.name)
+        }
+        // A promoted replica can have such a copy too.
+        let idle = slots.filter {
+            desired.logical[$0.name]?.kind == $0.kind && !$0.isLost && !(isPrimary && $0.isActive)
+        }
+        if !idle.isEmpty, let oldest = await oldestWAL(connection, by: deadline) {
+            let names = idle.filter { $0.restartLSN ?? oldest < oldest }.map(\.name)
+            if !isPrimary { (result.oldestWAL, result.slotsMissingWAL) = (oldest, names) }
+            for name in names where isPrimary {
+                result.problemsBySlotName[name] =
+                    """
+                    requires WAL that this primary does not have. \(SlotReconciler.replacementAdvice). If the former primary \
+                    still has the slot, switch back to it instead
+                    """
             }
         }
         let spared = await spare?(slots.filter { !ignored.matches($0, isPrimary: isPrimary) }) ?? []
         let actions = SlotPlan.actions(
-            desired: desired, existing: slots, ignored: ignored, isPaused: isPaused,
+            desired: desired, existing: all, ignored: ignored, isPaused: isPaused,
             mayDropSlotsHoldingBackVacuum: mayCleanHorizons,
-            isPrimary: isPrimary, spared: spared)
-        var remaining = Set(slots.map(\.name))
-        for case .drop(let name, _) in actions { remaining.remove(name) }
-        let suspendedNames = await suspended?(remaining, isPrimary) ?? []
+            isPrimary: isPrimary, spared: spared, history: history)
         var logicalActions: [SlotAction] = []
         for action in actions where !result.slotsMissingWAL.contains(action.slotName) {
-            if case .createLogical(let name, _) = action, suspendedNames.contains(name) {
-                result.problemsBySlotName[name] = SuspendedSlots.problem
-                result.failures.append("logical slot \"\(name)\" \(SuspendedSlots.problem)")
-                continue
-            }
             if action.database != nil {
                 logicalActions.append(action)
                 continue
@@ -177,6 +198,7 @@ enum SlotReconciler {
         let hasChanged = !result.performedActions.isEmpty || !logicalActions.isEmpty
         let refreshed = hasChanged ? try? await fetchSlots(connection, by: deadline) : nil
         result.recordPositions(of: refreshed?.slots ?? slots, desired, isPrimary: isPrimary)
+        if isPrimary { result.recordHistory(history, desired) }
         return result
     }
 

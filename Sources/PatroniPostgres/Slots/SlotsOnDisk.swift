@@ -5,10 +5,10 @@ import PatroniPlatform
 import SystemPackage
 
 /// The slots in `pg_replslot` that the next start must support.
-struct SlotsOnDisk: Sendable, Hashable {
+package struct SlotsOnDisk: Sendable, Hashable {
     var count = 0
     /// The names of the logical slots, in alphabetical order.
-    var logicalSlotNames: [String] = []
+    package var logicalSlotNames: [String] = []
 
 }
 
@@ -16,7 +16,7 @@ extension SlotsOnDisk {
 
     /// Reads the persistent slots. Temporary slots are ignored, because the server removes them at startup. This call
     /// blocks.
-    init(_ dataDirectory: FilePath) {
+    package init(_ dataDirectory: FilePath) {
         let directory = dataDirectory.appending("pg_replslot")
         for name in (try? FileReading.entryNames(in: directory)) ?? [] {
             guard let state = try? FileReading.readRange(of: directory.appending("\(name)/state"), from: 0, count: 88),

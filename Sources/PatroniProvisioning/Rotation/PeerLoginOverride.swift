@@ -44,7 +44,7 @@ struct PeerLoginOverride: Sendable {
     }
 
     private func savedDynamicConfiguration(in dataDirectory: String) -> JSON? {
-        try? JSON.parse(OwnedFile.read(FilePath(dataDirectory).appending("patroni.dynamic.json")))
+        try? JSON.parse(OwnedFile.read(AgentFile.dynamicConfiguration.path(in: FilePath(dataDirectory))))
     }
 
     func disableIfPasswordsWork() async throws(NodeError) {

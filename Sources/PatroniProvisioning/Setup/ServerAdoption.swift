@@ -72,7 +72,9 @@ struct ServerAdoption: Sendable {
     /// aside. Otherwise they would override the new configuration, or be copied to replicas with this node's paths.
     var supersededConfigurationFiles: [String: String] {
         var files: [String: String] = [:]
-        for name in ["postgresql.conf", "postgresql.base.conf", "postgresql.auto.conf", "patroni.dynamic.json"] {
+        for name in [
+            "postgresql.conf", "postgresql.base.conf", "postgresql.auto.conf", AgentFile.dynamicConfiguration.name,
+        ] {
             files[name] = try? FileReading.text(dataDirectory.appending(name))
         }
         return files

@@ -68,7 +68,7 @@ extension SimulationWorld {
         }
         agentProcess.operatorJobCount += 1
         Task { @Sendable [number = agentProcess.number] in
-            _ = await agent.reinitialize(force: force, fromLeader: false)
+            _ = await agent.reinitialize(ReinitRequest(isForced: force))
             // Stop counting the operator's request as active, although the base backup continues. The invariant checks
             // then apply again to whatever the agent starts next.
             self.agentProcesses[number].operatorJobCount -= 1

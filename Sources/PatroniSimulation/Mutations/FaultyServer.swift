@@ -50,6 +50,10 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
         try await inner.stop(mode, by: deadline)
     }
 
+    func stopForUpgrade(keepingWALSendersOf members: [MemberName]) async throws(JobFailure) {
+        try await stopKeepingWALSenders(of: members)
+    }
+
     func stopKeepingWALSenders(of members: [MemberName]) async throws(JobFailure) {
         let (world, id) = (inner.world, inner.id)
         if bug == .handsOverWithoutCheckpoint {

@@ -143,7 +143,6 @@ extension SimulatedDataReplacer: MajorUpgrading where Plan == MajorUpgrade {
 }
 
 extension SimulatedDataReplacer: ClusterRestoring where Plan == ClusterRestore {
-    func hasPreviousTablespaceFiles() async -> Bool { false }
     func listPreviousData() async -> PrecheckReport { PrecheckReport() }
     func deletePreviousData() async -> PrecheckReport { PrecheckReport() }
 }

@@ -108,6 +108,10 @@ extension SimulatedServer {
         world.sendSIGKILL(member)
     }
 
+    func stopForUpgrade(keepingWALSendersOf members: [MemberName]) async throws(JobFailure) {
+        try await stopKeepingWALSenders(of: members)
+    }
+
     /// The model's regular shutdown terminates no WAL sender either.
     func stopKeepingWALSenders(of members: [MemberName]) async throws(JobFailure) { try await stop(.fast, by: nil) }
 

@@ -20,7 +20,8 @@ extension SimulatedServer {
     func terminateSessionsBlockingReplay(by deadline: Moment) async {}
     func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamingFailure? { nil }
     func invalidateDataDirectory() async throws(JobFailure) { try await removeDataDirectory() }
-    func cloneByBaseBackup(of leader: Member) async throws(JobFailure) { try await clone(from: leader) }
+    func clone(_ plan: ClonePlan) async throws(JobFailure) { try await clone(from: plan.source) }
+    func cloneObstacle(for plan: ClonePlan) async -> String? { nil }
     func copySlots(
         _ names: [String], from leader: Member, following upstream: Upstream
     ) async throws(JobFailure) { throw JobFailure("logical slots can't be copied here") }

@@ -21,7 +21,7 @@ import Testing
         try await rig.eventually("the request is queued") { !queue.isEmpty }
         #expect(await loop.state.wakeUp.wait(until: rig.time.now, time: rig.time) == .apiRequest)
         let reinit = Task {
-            await queue.submit(ifClosed: ReinitRefusal("closed")) { .reinitialize(force: true, fromLeader: false, $0) }
+            await queue.submit(ifClosed: ReinitRefusal("closed")) { .reinitialize(ReinitRequest(isForced: true), $0) }
         }
         #expect(await loop.state.wakeUp.wait(until: rig.time.now + .seconds(100), time: rig.time) == .apiRequest)
         queue.close()
@@ -29,7 +29,7 @@ import Testing
         #expect(late == "closed")
 
         guard case .failoverDrill(let first)? = queue.dequeue(),
-            case .reinitialize(true, false, let second)? = queue.dequeue()
+            case .reinitialize(ReinitRequest(isForced: true), let second)? = queue.dequeue()
         else { throw RigFailure(text: "the requests are out of order") }
         first.resume(returning: "first")
         second.resume(returning: ReinitRefusal("second"))

@@ -11,7 +11,8 @@ enum EveryRule {
         + EmptyDataDirectoryTests.rows
         + BootstrapTests.rows + IdentityTests.rows + StandbyClusterTests.rows + StandbyClusterLifeTests.rows
         + LeaderRepairsTests.rows
-        + SwitchingOverTests.rows + InheritedPromotionTests.rows + StartingUpTests.rows + RecoveryTests.rows
+        + SwitchingOverTests.rows + InheritedPromotionTests.rows + StartingUpTests.rows + StalledReplicaTests.rows
+        + RecoveryTests.rows
         + RejoiningTests.rows
         + NotAnsweringTests.rows + PausedReplayTests.rows + LeaderRaceTests.rows + RaceOnRequestTests.rows
         + SynchronousRaceTests.rows

@@ -43,7 +43,7 @@ import Testing
 
     /// Returns the detector of an agent that saw `before`, was restarted, and then read `restored`.
     private func detector(
-        from before: Cluster, to restored: Cluster, isLeader: Bool = false, ownData: ControlData? = nil
+        from before: Cluster, to restored: Cluster, isLeader: Bool = false, ownData: DataDirectoryState = .empty
     ) throws
         -> DCSRollbackDetector
     {
@@ -64,8 +64,10 @@ import Testing
     ) throws {
         let (before, empty) = (cluster(nil, Self.upgrade(.done), version: 5), Cluster(keys: [:]))
         let control = ControlData(systemIdentifier: isReplaced ? .foreign : .ours, state: .inArchiveRecovery)
-        let plans = try detector(from: before, to: empty, ownData: control).correctingPlans(in: empty)
+        let plans = try detector(from: before, to: empty, ownData: .initialized(control)).correctingPlans(in: empty)
         #expect(plans.upgrade == (isReplaced ? nil : Self.upgrade(.done)))
+        let unread = try detector(from: before, to: empty, ownData: .inaccessible("slow disk"))
+        #expect(unread.correctingPlans(in: empty).upgrade == Self.upgrade(.done))
     }
 
     /// The plan that the member saw last, the plan in the backup, and the plan that applies.

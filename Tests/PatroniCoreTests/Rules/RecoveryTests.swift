@@ -186,6 +186,13 @@ import Testing
             "the operator allows throwing away what has diverged", former.settings(mayRemove), memory: found(.diverged),
             fires: "recovery/clone-diverged", then: .begins(.reinitialize(from: .leader("beta")))),
         Row(
+            "a refused reinitialization is not repeated immediately", former.settings(mayRemove),
+            memory: {
+                $0.recordJobEnd(
+                    .reinitialize(from: .leader("beta")), .failed("refused"), at: .start, settings: ClusterSettings())
+                found(.diverged)(&$0)
+            }, fires: "recovery/clone-diverged", then: .settles(.cloneFailed("refused"))),
+        Row(
             "rewinding goes before throwing away",
             former.settings {
                 rewinds(&$0)

@@ -1,0 +1,129 @@
+// Migrates the logical slots of PostgreSQL 16 and older, which pg_upgrade omits.
+
+import PatroniClusterModel
+import PatroniPlatform
+import PatroniPorts
+import PatroniPostgres
+import PatroniSupport
+import PatroniWAL
+import PatroniWALRecovery
+import SystemPackage
+
+/// A slot is created in the new cluster only if the old cluster's WAL has no change that its consumer has not confirmed.
+/// It is created before any client can connect, so nothing is committed in between.
+struct LogicalSlotMigration: Sendable {
+    private enum Backlog {
+        case none
+        /// A transaction has committed whose changes, if it has any, precede the WAL that was read.
+        case possible
+        /// There is an unconfirmed change, or the WAL cannot be read.
+        case present
+    }
+
+    private(set) var consumedSlots: [FinalSlotState] = []
+    /// The other slots, with the reason why they cannot be migrated.
+    private var lostSlots: [String: String] = [:]
+
+    /// Reads the WAL of the cleanly stopped old cluster, up to its shutdown checkpoint. This call blocks.
+    init(_ slots: [FinalSlotState], in data: FilePath, _ control: ControlData) {
+        for name in SlotsOnDisk(data).logicalSlotNames {
+            lostSlots[name] = "its consumer had not confirmed all changes"
+        }
+        let path = data.appending("pg_wal")
+        guard !lostSlots.isEmpty, let timeline = control.timeline, let end = control.checkpoint else { return }
+        let ancestors = HistoryFile.read(timeline, in: path)?.history.rows.map(\.timeline) ?? []
+        guard let wal = try? WALDirectory(path, timelines: [timeline] + ancestors.reversed()) else { return }
+        for slot in slots where lostSlots[slot.name] != nil {
+            guard let restart = slot.restartLSN, let confirmed = slot.confirmedLSN else { continue }
+            var backlog = Self.backlog(of: slot, after: confirmed, in: wal, from: confirmed, to: end)
+            // Every transaction that the consumer still needs begins after `restart_lsn`.
+            if backlog == .possible {
+                backlog = Self.backlog(of: slot, after: confirmed, in: wal, from: restart, to: end)
+            }
+            if backlog == .present { continue }
+            consumedSlots.append(slot)
+            lostSlots[slot.name] = nil
+        }
+    }
+
+    /// Creates the slots on the stopped new cluster, and returns the operator's tasks for those that are lost.
+    func run(on server: IsolatedServer, as superuser: String, time: any TimeSource, by deadline: Moment)
+        async throws(JobFailure) -> [String]
+    {
+        var lost = lostSlots
+        if !consumedSlots.isEmpty {
+            var login: ConnectionString = [
+                "host": await offPool { server.workspace.socketDirectory.string },
+                "port": String(UpgradeWorkspace.port),
+                "user": superuser, "options": SessionParameters(version: server.version * 10000).pgOptionsValue,
+            ]
+            try await server.run(.privateSocketWithTrust, by: deadline) {
+                for slot in consumedSlots {
+                    login["dbname"] = slot.database
+                    do throws(SQLError) {
+                        try await SQLConnection.queryOnce(
+                            login, "SELECT pg_catalog.pg_create_logical_replication_slot($1, $2, false, $3)",
+                            [slot.name, slot.plugin, String(slot.isTwoPhase)], by: deadline, time: time)
+                    } catch { lost[slot.name] = "\(error)" }
+                }
+            }
+        }
+        return lost.sorted { $0.key < $1.key }.map { name, reason in
+            Finding(
+                .notice, "could not migrate logical slot \"\(name)\": \(reason)",
+                hint: "Create the slot again, and then resynchronize its consumer."
+            ).text
+        }
+    }
+
+    private static func backlog(
+        of slot: FinalSlotState, after confirmed: LSN, in wal: WALDirectory, from start: LSN, to end: LSN
+    )
+        -> Backlog
+    {
+        // A confirmed LSN is not necessarily the start of a record.
+        let page = LSN(start.rawValue / wal.header.pageSize * wal.header.pageSize)
+        guard var reader = WALReader(wal.header, wal, firstAfter: page) else { return .present }
+        var (writers, result) = (Set<UInt32>(), Backlog.none)
+        while let record = reader.next() {
+            if record.startLSN == end { return result }
+            let isUnconfirmed = record.startLSN >= confirmed
+            if let transaction = TransactionEndRecord(record, reader.format) {
+                guard transaction.kind != .prepared else { continue }
+                let ids = [transaction.xid] + transaction.subtransactions
+                // A consumer with two-phase decoding also needs ROLLBACK PREPARED.
+                if isUnconfirmed, transaction.kind == .committed || slot.isTwoPhase {
+                    if !writers.isDisjoint(with: ids) { return .present }
+                    result = .possible
+                }
+                writers.subtract(ids)
+            } else if isDecoded(record, inDatabase: slot.databaseOID, reader.format) {
+                // A message can be delivered without a commit.
+                if isUnconfirmed, record.resourceManager == WALRecord.ResourceManagerID.logicalMessage {
+                    return .present
+                }
+                writers.insert(record.xid)
+            }
+        }
+        return .present
+    }
+
+    /// Whether the record is a change that a consumer in this database needs. That excludes changes to the system catalogs,
+    /// such as those of ANALYZE, and the empty message of the agent's test write.
+    private static func isDecoded(_ record: WALRecord, inDatabase database: UInt32, _ format: WALFormat) -> Bool {
+        let isMessage = record.resourceManager == WALRecord.ResourceManagerID.logicalMessage
+        let isMultiInsert = record.resourceManager == WALRecord.ResourceManagerID.heap2 && record.info & 0x70 == 0x50
+        guard record.resourceManager == WALRecord.ResourceManagerID.heap || isMultiInsert || isMessage else {
+            return false
+        }
+        guard let parts = record.parts(format) else { return true }
+        if let relation = parts.blocks.first?.relation {
+            return relation.database == database && !relation.isCatalogCreatedByInitdb
+        }
+        // A message and a TRUNCATE refer to no block, and begin with the database. A message's prefix is at offset 24.
+        let data = record.bytes[parts.mainData]
+        var cursor = ByteCursor(Array(data.prefix(4)))
+        return cursor.next(UInt32.self) == database
+            && !(isMessage && data.dropFirst(24).elementsEqual("patroni\0".utf8))
+    }
+}

@@ -1,0 +1,62 @@
+// Detects a logical consumer that had received WAL which a failover has lost.
+
+import PatroniClusterModel
+import PatroniHA
+import PatroniPlatform
+import PatroniSupport
+import SystemPackage
+
+/// A consumer resumes at the last LSN that it has applied, without a timeline. If that LSN is after the fork, PostgreSQL
+/// skips the new primary's commits up to it, and reports no error.
+struct DivergedConsumerDetector: Sendable {
+    /// The confirmed LSNs of the slots that had no consumer in the last pass.
+    private(set) var awaitedSlots: [String: LSN] = [:]
+    /// The slots whose consumers have connected to this primary. Only the first connection can be from another timeline.
+    private(set) var resumedSlots: Set<String> = []
+    /// The inconclusive results of the last pass, which are only logged.
+    private(set) var warnings: [String] = []
+    /// A problem remains until a pass finds its slot missing, or the server is a replica again.
+    private(set) var problemsBySlotName: [String: String] = [:]
+
+    private static let query = """
+        SELECT slot_name,
+         pg_catalog.substring(query, '^START_REPLICATION .*? LOGICAL +([[:xdigit:]]+/[[:xdigit:]]+)(?: |;|$)') AS start
+        FROM pg_catalog.pg_replication_slots LEFT JOIN pg_catalog.pg_stat_activity ON pid = active_pid
+        """
+
+    /// Returns the state after a pass of slot management.
+    func updated(
+        after round: SlotReconciliationResult, walDirectory: FilePath, _ connection: SQLConnection, by deadline: Moment
+    )
+        async throws(SQLError) -> Self
+    {
+        let slots = round.existing.filter { $0.kind != .physical }
+        var next = Self()
+        for slot in slots where !round.isPrimary || !slot.isActive { next.awaitedSlots[slot.name] = slot.confirmedLSN }
+        guard round.isPrimary else { return next }
+        next.resumedSlots = resumedSlots.intersection(slots.map(\.name))
+        next.problemsBySlotName = problemsBySlotName.filter { next.resumedSlots.contains($0.key) }
+        guard slots.contains(where: { $0.isActive && awaitedSlots[$0.name] != nil }) else { return next }
+        let forks = await offPool { HistoryFile.newest(in: walDirectory)?.history.rows.map(\.switchpoint) ?? [] }
+        for row in try await connection.query(Self.query, by: deadline) {
+            guard let name = row["slot_name"], let start = row.lsn("start"), next.resumedSlots.insert(name).inserted,
+                let confirmed = awaitedSlots[name], let fork = forks.last(where: { confirmed <= $0 && $0 < start })
+            else { continue }
+            let fact = "was resumed at \(start), after the promotion at \(fork)"
+            if fork == forks.last {
+                next.problemsBySlotName[name] = """
+                    \(fact), so its consumer probably has commits that the failover has lost, and has skipped new ones. \
+                    Drop and re-create the slot, and then resynchronize the consumer
+                    """
+            } else {
+                // The consumer might have streamed from an intermediate primary, while this copy of the slot lagged.
+                next.warnings.append(
+                    """
+                    logical slot "\(name)" \(fact). If that was a failover and the consumer has not been connected since, \
+                    it has skipped commits and must be resynchronized
+                    """)
+            }
+        }
+        return next
+    }
+}
