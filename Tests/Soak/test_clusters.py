@@ -15,8 +15,9 @@ from soak.schedule import Step
 SEEDS, EPISODES = '1007,1021,1023', 4
 # An asynchronous cluster.
 UNFENCED_SEED = 36
-# The first setup has a synchronous standby cluster. The second has a WAL reserve in a separate WAL directory.
-REGRESSIONS = {11: 'standby-drill', 9: 'reinit'}
+# The first setup has a synchronous standby cluster. The second has a WAL reserve in a separate WAL directory. The third has a
+# standby cluster and a logical consumer.
+REGRESSIONS = {11: 'standby-drill', 9: 'reinit', 16: 'site-switchover'}
 # The former primary returns to a leader that was cloned after its failure, and so lacks the WAL after the fork.
 LATE_CLONE = Plan(
     1,

@@ -88,6 +88,16 @@ class RestorableCluster(Cluster):
                         'UPDATE keys SET value = ?, version = (SELECT number FROM revision) WHERE path = ?', (json.dumps(plan), path)
                     )
 
+    def recreate_dcs(self) -> None:
+        """Stop the agents, delete the DCS, and start the agents in random order."""
+        primary, (replica,) = self.wait_until_healthy(), self.replicas()
+        replica.stop(240)
+        primary.stop(240)
+        for path in self.dir.glob('store.db*'):
+            path.unlink()
+        for member in self.random.sample([primary, replica], 2):
+            member.start()
+
     def run(self, *command: str) -> str:
         """Run a command that must succeed, as the agents' user."""
         result = subprocess.run(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import json
 import shlex
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -10,13 +11,21 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 from lab import Failed
+from lab.member import Member
 
 from .cluster import RestorableCluster
 from .model import Commit, State, Target
 
+LOCK_TABLE_SIZE = """SELECT current_setting('max_locks_per_transaction')::int * sum(setting::int) FROM pg_settings
+    WHERE name IN ('max_connections', 'max_worker_processes', 'max_wal_senders')"""
+
 
 def _time_option(moment: float) -> tuple[str, str]:
     return '--to', datetime.fromtimestamp(moment, UTC).isoformat()
+
+
+def _connection_options(member: Member) -> list[str]:
+    return ['-h', member.address, '-p', str(member.port), '-U', 'postgres']
 
 
 class History:
@@ -26,6 +35,8 @@ class History:
         # The times of all branches, because a time selects the branch that was live.
         self._times: list[Target] = []
         self._server: list[str] = []
+        # The contents at the latest restore point. All restore points have the same name.
+        self._restore_point: State | None = None
 
     def play(self, rounds: int) -> None:
         self._cluster.start()
@@ -34,7 +45,7 @@ class History:
         time.sleep(1)
         steps = [self._insert] * 4 + [self._create_table, self._drop_table, self._truncate, self._write_concurrently]
         steps += [self._create_database, self._drop_database] * 2 + [self._switch_over, self._back_up, self._switch_segment]
-        steps += [self._fail_over, self._cluster.drop_recorded_switch]
+        steps += [self._fail_over, self._cluster.drop_recorded_switch, self._rebuild, self._rebuild, self._create_restore_point]
         for number in range(1, rounds + 1):
             for step in self._random.choices(steps, k=self._random.randint(5, 12)):
                 self._times.append(Target(_time_option(time.time()), self._state))
@@ -44,7 +55,7 @@ class History:
 
     def _connect(self) -> None:
         self._primary = self._cluster.wait_until_healthy()
-        self._server = ['-h', self._primary.address, '-p', str(self._primary.port), '-U', 'postgres']
+        self._server = _connection_options(self._primary)
 
     def _sql(self, statement: str, database: str = 'postgres') -> list[str]:
         self._cluster.report(f'{database}: {statement}')
@@ -130,7 +141,41 @@ class History:
     def _back_up(self) -> None:
         self._control('backup', '--type', self._random.choice(['full', 'diff']))
 
+    def _create_restore_point(self) -> None:
+        self._sql("SELECT pg_create_restore_point('deployment')")
+        self._restore_point = self._state
+
+    def _has_backup_of_primary(self) -> bool:
+        (segment,) = self._cluster.sql(self._server, 'SELECT pg_walfile_name(pg_current_wal_lsn())')
+        listing = json.loads(self._cluster.control('backup', 'list', '--format', 'json'))
+        return any(backup['timeline'] == int(segment[:8], 16) for backup in listing['backups'])
+
+    def _rebuild(self) -> None:
+        """The replica must use the expected method, have every row when it is ready, and keep no second copy."""
+        (replica,) = self._cluster.replicas()
+        kept, had_backup = set(replica.dir.glob('data-timeline-*')), self._has_backup_of_primary()
+        log_size = len(replica.log.read_text())
+        output = self._control('reinit', 'shop', replica.name, '--force', '--wait')
+        is_restored = 'restoring backup' in output and 'base backup' not in output
+        # A scheduled backup can finish in the meantime.
+        if 'is completed' not in output or is_restored not in (had_backup, self._has_backup_of_primary()):
+            raise Failed(f'unexpected rebuild with{"" if had_backup else "out"} a backup of the primary: {output}')
+        self._compare(_connection_options(replica), self._state)
+        # A promotion needs that file, also if the leader fails before the replica has connected to it.
+        if is_restored and 'fetching timeline history file' in replica.log.read_text()[log_size:]:
+            raise Failed(f'{replica.name} has started without the history file of its timeline')
+        if set(replica.dir.glob('data-timeline-*')) != kept:
+            raise Failed(f'the rebuild has changed the previous data of {replica.name}')
+        self._connect()
+
+    def _recreate_dcs(self) -> None:
+        self._cluster.report('re-creating the DCS')
+        self._cluster.recreate_dcs()
+        self._connect()
+
     def _choose_target(self) -> Target:
+        if self._restore_point and self._random.random() < 0.2:
+            return Target(('--to', 'deployment'), self._restore_point)
         if self._state.commits and self._random.random() < 0.2:
             commit = self._random.choice(self._state.commits)
             option, state = self._random.choice([('--to', commit.after), ('--before', commit.before)])
@@ -147,6 +192,15 @@ class History:
         self._control('restore', *options, '--force')
         self._connect()
         self._state = self._compare(self._server, expected)
+        self._check_that_clone_precedes_backup()
+
+    def _check_that_clone_precedes_backup(self) -> None:
+        (replica,) = self._cluster.replicas()
+        # Each line begins with its time.
+        cloned = max((line for line in replica.log.read_text().splitlines() if 'replica has been created' in line), default='')
+        since_start = self._primary.log.read_text().rpartition('database system is ready to accept connections')[2]
+        if any('starting a backup' in line and line < cloned for line in since_start.splitlines()):
+            raise Failed(f'a backup has started before {replica.name} was cloned')
 
     def _restore(self, target: Target) -> None:
         # Otherwise a long history would fill the disk.
@@ -158,10 +212,15 @@ class History:
         self._restore(target)
         self._insert()
         self._times.append(Target(_time_option(time.time()), self._state))
+        for step in self._random.sample([self._recreate_dcs, self._rebuild], self._random.randint(0, 2)):
+            step()
         self._replace_data(('--undo',), previous)
 
     def _copy(self, target: Target) -> None:
         (command,) = (line for line in self._control('restore', '--copy', *target.options).splitlines() if ' psql ' in line)
-        self._compare(shlex.split(command)[1:], target.state)
+        copy = shlex.split(command)[1:]
+        self._compare(copy, target.state)
+        if int(self._cluster.sql(copy, LOCK_TABLE_SIZE)[0]) < int(self._cluster.sql(self._server, LOCK_TABLE_SIZE)[0]):
+            raise Failed('pg_dump can lock fewer tables in the copy than in the cluster')
         self._control('restore', '--delete-copy', '--force')
         self._compare(self._server, self._state)

@@ -19,6 +19,8 @@ FINDINGS = {
 }
 # Downtime is clearly longer if it exceeds Patroni's by the longest loop_wait of any setup, and by a quarter.
 MARGIN_SECONDS, MARGIN_FACTOR = 10, 1.25
+# The number of lost commits depends on the moment of the failure, so only a multiple of Patroni's counts as worse.
+COUNT_FACTOR = 2
 
 
 class Difference(NamedTuple):
@@ -55,11 +57,12 @@ def find_differences(tested: Outcome, patroni: Outcome) -> Iterator[Difference]:
     """Compare two runs of one plan, in the episodes that both have reached."""
     for episode, (figures, reference) in enumerate(zip(tested.episodes, patroni.episodes), 1):
         for kind, names in FINDINGS.items():
-            if (count := _count(tested, episode, *names)) and not _count(patroni, episode, *names):
+            count, others = _count(tested, episode, *names), _count(patroni, episode, *names)
+            if count > others * COUNT_FACTOR:
                 explanation = _harm(tested, patroni, episode, kind)
                 if all(one.excuse == SEALED_LOSS for one in tested.findings if one.episode == episode and one.kind in names):
                     explanation = explanation or f'safeguard {SEALED_FAILOVER}'
-                yield Difference(tested.seed, episode, kind, f'{count} against none', explanation)
+                yield Difference(tested.seed, episode, kind, f'{count} against {others or "none"}', explanation)
         if _is_clearly_longer(figures.downtime, reference.downtime):
             explanation = _harm(tested, patroni, episode, DOWNTIME)
             safeguards = figures.safeguards | (

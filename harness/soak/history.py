@@ -51,8 +51,8 @@ class Span:
     """One execution of an action.
 
     `is_disruptive` marks a failure that is allowed to cause a failover. `has_run` is false if the action was skipped.
-    `discards_until` is the time up to which a restore is allowed to discard commits. `peers` are the hosts on the other side
-    of a partition.
+    `discards_until` is the time up to which a restore is allowed to discard commits. `has_upgraded` is true if a major upgrade
+    might have committed. `peers` are the hosts on the other side of a partition.
     """
 
     action: str
@@ -66,6 +66,11 @@ class Span:
     has_run: bool = True
     discards_until: float = 0
     peers: list[str] = field(default_factory=list)
+    has_upgraded: bool = False
+
+    @property
+    def has_replaced_data(self) -> bool:
+        return self.has_upgraded or bool(self.discards_until)
 
     def affects(self, host: str) -> bool:
         return host in self.target.split(', ') or host in self.peers

@@ -14,12 +14,15 @@ def was_interrupted(copy: Event, until: float, history: History, spans: Sequence
     source = history.leader_at(copy.time)
     delays = [span.end for span in spans if span.category == 'slowness' and span.overlaps(copy.time, copy.time + COPY_TIME)]
     end = min(until, max([copy.time, *delays]) + COPY_TIME)
+    # A handover or a DCS fault affects a copy only by stopping the source.
+    stops = history.events_between(copy.time - 1, end, 'shutdown request', 'server start')
+    has_source_stopped = any(event.member == source for event in stops)
     return any(
         # The step that made the copy necessary has ended by the time that the copy is under way.
         span.overlaps(copy.time, end)
         and (span.action == 'kill-standby-node' or not is_harmless(span))
         and span.category != 'slowness'
-        and (span.affects(copy.member) or span.affects(source) or span.action in HANDOVERS | DCS_FAULTS)
+        and (span.affects(copy.member) or span.affects(source) or (has_source_stopped and span.action in HANDOVERS | DCS_FAULTS))
         for span in spans
     )
 

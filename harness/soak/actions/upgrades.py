@@ -26,6 +26,9 @@ def upgrade(context: Context) -> None:
     # The rehearsal is refused while a member is down, so an operator repeats it.
     for _ in range(3):
         result = context.control('upgrade', version, SCOPE, '--bin-dir', newest, '--force')
+        # An upgrade can continue after its command has failed.
+        has_ended = (context.cluster.read_key('upgrade') or {}).get('step') in ('failed', 'cancelled')
+        context.span.has_upgraded |= result.status == 0 or not ('Not ready' in result.output or has_ended)
         if not context.episode_includes('prepared-transaction'):
             context.expect_success(result.status == 0)
         if result.status == 0:

@@ -143,7 +143,7 @@ class LogicalDelivery(Checker):
 
         def has_expected_error() -> bool:
             event = 'promoted without the slot'
-            is_replaced = any(span.discards_until for span in period.steps('restore')) or period.includes('upgrade')
+            is_replaced = any(span.has_replaced_data for span in period.spans) or period.includes('site-switchover')
             had_no_copy = bool(self.history.events_between(since, period.end, event))
             # A slot can lack WAL only if it is a copy, which takes a promotion.
             return (consumer.has_lost_slot and bool(period.promotions)) or (consumer.lacks_slot and (is_replaced or had_no_copy))

@@ -14,14 +14,16 @@ class Fallbacks(Checker):
         copies = self.history.events_between(period.start, period.end, BASE_BACKUP, DELTA_RESTORE)
         for member in sorted({copy.member for copy in copies}):
             first, *later = [copy for copy in copies if copy.member == member]
-            if any(span.start < first.time for span in period.steps('restore', 'upgrade')):
-                continue
             requests = [span for span in period.steps('reinit', 'lose-disk', 'add-member') if span.target == member]
-            if not any(span.start < first.time for span in requests):
+            replacements = [span for span in period.spans if span.has_replaced_data]
+            if not any(span.start < first.time for span in requests + replacements):
                 excuse = excuse_for_rebuild(member, first.time, self.history, period.spans)
                 self._report(first, 'was rebuilt without a request', excuse)
             fallback = next((copy for copy in later if copy.name == BASE_BACKUP), None)
             if first.name == DELTA_RESTORE and fallback:
+                # The new data of a restore or an upgrade is always copied with a base backup.
+                if any(span.overlaps(first.time, fallback.time) for span in replacements):
+                    continue
                 others = [span for span in period.spans if span not in requests[:1]]
                 excuse = 'its restore was interrupted' if was_interrupted(first, fallback.time, self.history, others) else ''
                 self._report(fallback, 'took a base backup after a restore from the repository', excuse)
