@@ -61,12 +61,7 @@ extension IntegrationTests {
                 let setup = try await primary.control("backup setup --force --repo \(repository)")
                 try #require(setup.succeeded, "\(setup)")
 
-                // Only WAL is missing.
-                try await replica.stop()
-                try await removeWAL(on: primary)
-                try replica.start()
-                try await expectSameData(on: replica, as: primary)
-                try await cluster.waitForStreaming(replica)
+                try await expectFetchOfMissingWAL(on: replica, from: primary, in: cluster)
 
                 // The restore repairs a file, and does not bring back the configuration from the time of the backup.
                 let damaged = "\(data)/" + (try await primary.sql("SELECT pg_relation_filepath('damaged')"))
@@ -107,6 +102,24 @@ extension IntegrationTests {
                 try await expectPrewarming(of: replica, by: primary)
                 try await expectFetchAfterRewind(of: replica, from: primary, in: cluster)
             }
+        }
+
+        private func expectFetchOfMissingWAL(on replica: TestMember, from primary: TestMember, in cluster: TestCluster)
+            async throws
+        {
+            let name = try await primary.sql("SELECT pg_walfile_name(pg_logical_emit_message(true, 'test', 'partial'))")
+            let (segment, link) = ("\(replica.dataDirectory)/pg_wal/\(name)", "\(replica.folder)/open-segment")
+            // The link stands for the file descriptor of a cascading WAL sender.
+            try await eventually("\(replica.name) has begun the segment", within: .seconds(60)) {
+                try await Shell.run("grep -q partial \(segment) && ln \(segment) \(link)").succeeded ? true : nil
+            }
+            try await replica.stop()
+            try await primary.sql("SELECT pg_logical_emit_message(true, 'test', 'remainder')")
+            try await removeWAL(on: primary)
+            try replica.start()
+            try await expectSameData(on: replica, as: primary)
+            try await cluster.waitForStreaming(replica)
+            #expect(try await Shell.run("grep -q remainder \(link)").succeeded)
         }
 
         /// The listing of the repository does not show that a segment is damaged.

@@ -113,7 +113,25 @@ struct RebuildRepository: Sendable {
         {
             throw BackupError("WAL segment \(name) in the backup repository differs from the local one", exitStatus: 1)
         }
+        // A WAL sender can be ahead of the replay by the received part of a record.
+        if number <= index + 1 { try Self.overwriteIfPresent(segment, with: fetched) }
         try installArchivedFile(fetched, at: segment)
+    }
+
+    /// A cascading WAL sender keeps the partly received segment open. After a rename alone, it would send the stale
+    /// remainder of that file. This call blocks.
+    private static func overwriteIfPresent(_ segment: FilePath, with fetched: FilePath) throws(BackupError) {
+        guard FileReading.exists(segment) else { return }
+        do {
+            let source = try FileDescriptor.open(fetched, .readOnly, options: .closeOnExec)
+            defer { try? source.close() }
+            let target = try FileDescriptor.open(segment, .writeOnly, options: .closeOnExec)
+            defer { try? target.close() }
+            var buffer = [UInt8](repeating: 0, count: 1 << 20)
+            while case let count = try buffer.withUnsafeMutableBytes({ try source.read(into: $0) }), count > 0 {
+                try target.writeAll(buffer[..<count])
+            }
+        } catch { throw BackupError("could not overwrite \"\(segment)\": \(error)") }
     }
 
     private func installArchivedFile(_ fetched: FilePath, at file: FilePath) throws(BackupError) {
