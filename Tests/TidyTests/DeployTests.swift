@@ -120,6 +120,31 @@ import Testing
         }
     }
 
+    @Test func `a Service that selects the primary does not depend on readiness`() throws {
+        for manifest in try Manifest.clusters() {
+            for service in manifest.objects(ofKind: "Service") where service.at("spec", "clusterIP") == nil {
+                let selectsPrimary = service.at("spec", "selector", "role")?.string == "primary"
+                let ignoresReadiness = service.at("spec", "publishNotReadyAddresses")?.bool == true
+                #expect(ignoresReadiness == selectsPrimary, "\(manifest.name): \(service.objectName)")
+            }
+        }
+    }
+
+    @Test func `members prefer different nodes, and the first init container has their resources`() throws {
+        for manifest in try Manifest.clusters() {
+            let pod = try #require(
+                manifest.objects(ofKind: "StatefulSet").first?.at("spec", "template", "spec")?.object)
+            let constraints = (pod["topologySpreadConstraints"]?.array ?? []).compactMap(\.object)
+            let byNode = constraints.first { $0["topologyKey"]?.string == "kubernetes.io/hostname" }
+            #expect(byNode?["whenUnsatisfiable"]?.string == "ScheduleAnyway", "\(manifest.name)")
+            #expect(pod.at("affinity", "podAntiAffinity") != nil, "\(manifest.name)")
+            // A ResourceQuota rejects a pod if one of its containers has no resources.
+            let member = try #require(pod["containers"]?.array?.first?.object)
+            let initial = try #require(pod["initContainers"]?.array?.first?.object)
+            #expect(initial["resources"] == member["resources"], "\(manifest.name)")
+        }
+    }
+
     @Test func `a template declares what it uses, and uses what it declares`() throws {
         for template in try Manifest.templates() {
             let text = JSON.object(template.document).text(.compact)

@@ -133,12 +133,28 @@ spec:
     spec:
       serviceAccountName: patronidemo
       terminationGracePeriodSeconds: 120
+      # These are only preferences, so the members also start if there are fewer than three nodes.
+      topologySpreadConstraints:
+      - topologyKey: kubernetes.io/hostname
+        maxSkew: 1
+        whenUnsatisfiable: ScheduleAnyway
+        labelSelector:
+          matchLabels:
+            application: patroni
+            cluster-name: patronidemo
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
           - weight: 100
             podAffinityTerm:
               topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels:
+                  application: patroni
+                  cluster-name: patronidemo
+          - weight: 25
+            podAffinityTerm:
+              topologyKey: topology.kubernetes.io/zone
               labelSelector:
                 matchLabels:
                   application: patroni
@@ -167,6 +183,8 @@ spec:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
           capabilities: {drop: [ALL]}
+        resources:
+          requests: {cpu: 100m, memory: 256Mi}
         volumeMounts:
         - {name: pgdata, mountPath: /home/postgres/pgdata}
       containers:

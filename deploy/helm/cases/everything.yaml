@@ -25,6 +25,7 @@ sharedMemory: 1Gi
 user: 5000
 group: 5000
 resources: {requests: {cpu: '2', memory: 4Gi}, limits: {memory: 4Gi}}
+jobs: {resources: {limits: {memory: 128Mi}}}
 env: [{name: PATRONI_KUBERNETES_TMP_ROLE_LABEL, value: old-role}]
 podAnnotations: {prometheus.io/scrape: 'true', prometheus.io/port: '8008'}
 podLabels: {team: db}

@@ -45,7 +45,7 @@ config: {}
 
 # The Kubernetes objects that serve as the distributed configuration store (DCS). If empty, a new cluster uses configmaps, and an
 # existing cluster keeps its setting.
-#   configmaps: Services select the leader by its pod's role label and readiness. A namespace administrator can install this.
+#   configmaps: Services select the leader by its pod's role label. A namespace administrator can install this.
 #   endpoints: The leader writes its address into Endpoints, so clients are rerouted immediately after a failover. Installing
 #     this requires permission to grant write access to Endpoints, which only cluster administrators have since Kubernetes 1.22.
 # Never change this value for a running cluster, because its members would no longer see each other.
@@ -78,6 +78,7 @@ restapiUser: patroni
 adminUser: ''
 # If a password is empty, the chart generates 24 random characters once. Like the volumes, the passwords survive `helm uninstall`.
 # If you render the chart without access to Kubernetes (helm template, Argo CD), set the passwords or, preferably, existingSecret.
+# The chart refuses a password that differs from the one in an existing cluster's Secret (docs/kubernetes-operations.md).
 passwords:
   superuser: ''
   replication: ''
@@ -158,10 +159,17 @@ openshift: false
 user: 999
 group: 999
 
+# The resources of the container `patroni` and of the chart's init containers.
 resources:
   requests:
     cpu: 100m
     memory: 256Mi
+# The Jobs that apply `dcs`, `databases` and `roles`.
+jobs:
+  resources:
+    requests:
+      cpu: 10m
+      memory: 64Mi
 
 # Additional environment variables, as Kubernetes env entries.
 env: []
@@ -176,9 +184,10 @@ extraVolumeMounts: []
 
 nodeSelector: {}
 tolerations: []
-# If empty, the members prefer to run on different nodes.
+# Unless you set podAntiAffinity here, the members prefer to run on different nodes and in different zones.
 affinity: {}
-# An entry without a labelSelector selects this cluster's pods.
+# An entry without a labelSelector selects this cluster's pods. Unless an entry has the topologyKey kubernetes.io/hostname, the chart
+# adds one with ScheduleAnyway.
 topologySpreadConstraints: []
 # Use the node's label topology.kubernetes.io/zone as the member's `site`. If the zone cannot be determined, the pod does not start.
 # If empty, the chart sets no site.

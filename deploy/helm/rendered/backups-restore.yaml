@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 20810f13de633834
+# Rendered by scripts/render-charts from chart 3cd7803f26da7e58
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -11,7 +11,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 spec:
   backoffLimit: 10
   template:
@@ -79,7 +79,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 stringData:
   chart.conf: |
     [global]
@@ -110,7 +110,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -127,7 +127,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -137,7 +137,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 rules:
 - apiGroups: ['']
   resources: ["configmaps"]
@@ -155,7 +155,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -175,9 +175,11 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 spec:
   type: "ClusterIP"
+  # Only the label decides. A pod on a NotReady node is marked as not ready, even if its primary is still accepting writes.
+  publishNotReadyAddresses: true
   selector:
     application: patroni
     cluster-name: "demo"
@@ -196,7 +198,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
   annotations:
     patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":false}'
 spec:
@@ -219,7 +221,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -246,7 +248,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
   annotations:
     patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":false}'
 type: Opaque
@@ -291,7 +293,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 spec:
   replicas: 3
   serviceName: "demo-members"
@@ -317,13 +319,28 @@ spec:
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
-          - weight: 100
-            podAffinityTerm:
-              topologyKey: kubernetes.io/hostname
+          - podAffinityTerm:
               labelSelector:
                 matchLabels:
                   application: patroni
-                  cluster-name: "demo"
+                  cluster-name: demo
+              topologyKey: kubernetes.io/hostname
+            weight: 100
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  application: patroni
+                  cluster-name: demo
+              topologyKey: topology.kubernetes.io/zone
+            weight: 25
+      topologySpreadConstraints:
+      - labelSelector:
+          matchLabels:
+            application: patroni
+            cluster-name: demo
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
       securityContext:
         runAsNonRoot: true
         runAsUser: 999
@@ -352,6 +369,10 @@ spec:
           readOnlyRootFilesystem: true
           capabilities:
             drop: [ALL]
+        resources:
+          requests:
+            cpu: 100m
+            memory: 256Mi
         volumeMounts:
         - name: pgdata
           mountPath: /home/postgres/pgdata

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 20810f13de633834
+# Rendered by scripts/render-charts from chart 3cd7803f26da7e58
 ---
 # Source: patroni/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1
@@ -9,7 +9,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
     prometheus: main
 spec:
   selector:
@@ -37,7 +37,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
     prometheus: main
 spec:
   groups:
@@ -190,7 +190,7 @@ spec:
       annotations: {summary: 'patroni-care on {{ $labels.name }} in batman is stopped or failing'}
 ---
 # Source: patroni/templates/pgbouncer.yaml
-# Every PgBouncer routes clients to the primary.
+# Every PgBouncer routes clients to the primary. Only readiness removes the PgBouncer of a failed node from this Service.
 apiVersion: v1
 kind: Service
 metadata:
@@ -199,7 +199,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
   annotations:
     team: db
 spec:
@@ -222,7 +222,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 spec:
   maxUnavailable: 2
   selector:
@@ -238,7 +238,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 spec:
   podSelector:
     matchLabels:
@@ -273,7 +273,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 rules:
 - apiGroups: ['']
   resources: ["endpoints"]
@@ -294,7 +294,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -314,7 +314,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
   annotations:
     service.beta.kubernetes.io/aws-load-balancer-internal: "true"
 spec:
@@ -333,7 +333,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
   annotations:
     patroni/cluster: '{"bypass":true,"lock":"store","podsService":"batman-pods","restapiUser":true,"store":"endpoints","tls":true}'
 spec:
@@ -356,7 +356,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -382,7 +382,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 spec:
   clusterIP: None
 ---
@@ -396,7 +396,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
   annotations:
     patroni/cluster: '{"bypass":true,"lock":"store","podsService":"batman-pods","restapiUser":true,"store":"endpoints","tls":true}'
 type: Opaque
@@ -494,7 +494,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 spec:
   replicas: 5
   serviceName: "batman-pods"
@@ -539,12 +539,35 @@ spec:
                 operator: In
                 values:
                 - ssd
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  application: patroni
+                  cluster-name: batman
+              topologyKey: kubernetes.io/hostname
+            weight: 100
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  application: patroni
+                  cluster-name: batman
+              topologyKey: topology.kubernetes.io/zone
+            weight: 25
       topologySpreadConstraints:
       - labelSelector:
           matchLabels:
             a: b
         maxSkew: 2
         topologyKey: zone
+        whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            application: patroni
+            cluster-name: batman
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
         whenUnsatisfiable: ScheduleAnyway
       securityContext:
         runAsNonRoot: true
@@ -573,6 +596,12 @@ spec:
           readOnlyRootFilesystem: true
           capabilities:
             drop: [ALL]
+        resources:
+          limits:
+            memory: 4Gi
+          requests:
+            cpu: "2"
+            memory: 4Gi
         volumeMounts:
         - name: pgdata
           mountPath: /home/postgres/pgdata
@@ -742,6 +771,8 @@ spec:
         volumeMounts:
         - name: pgbouncer
           mountPath: /run/pgbouncer
+        - name: pgbouncer-password
+          mountPath: /etc/pgbouncer-password
         - name: settings
           mountPath: /etc/patroni
         - name: certificates
@@ -766,6 +797,12 @@ spec:
         emptyDir: {}
       - name: pgbouncer
         emptyDir: {}
+      - name: pgbouncer-password
+        secret:
+          secretName: "mine"
+          defaultMode: 0440
+          items:
+          - {key: superuser-password, path: password}
       - name: shm
         emptyDir:
           medium: Memory
@@ -805,7 +842,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 spec:
   secretName: "batman-tls"
   dnsNames:
@@ -822,6 +859,8 @@ spec:
   - '*.batman-pods.databases.svc.cluster.local'
   - '*.batman-pods.databases'
   - batman
+  - batman-repl
+  - batman-pooler
   # Members also use the certificate as clients of each other.
   usages: [digital signature, key encipherment, server auth, client auth]
   issuerRef:

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 20810f13de633834
+# Rendered by scripts/render-charts from chart 3cd7803f26da7e58
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1
@@ -9,7 +9,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -19,7 +19,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 rules:
 - apiGroups: ['']
   resources: ["configmaps"]
@@ -37,7 +37,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -56,7 +56,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
   annotations:
     # The volumes survive `helm uninstall`, so their passwords must survive it too.
     helm.sh/resource-policy: keep
@@ -76,9 +76,11 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 spec:
   type: "ClusterIP"
+  # Only the label decides. A pod on a NotReady node is marked as not ready, even if its primary is still accepting writes.
+  publishNotReadyAddresses: true
   selector:
     application: patroni
     cluster-name: "demo"
@@ -97,7 +99,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
   annotations:
     patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":false}'
 spec:
@@ -120,7 +122,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -147,7 +149,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
   annotations:
     patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":false}'
 type: Opaque
@@ -169,7 +171,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 spec:
   replicas: 1
   serviceName: "demo-members"
@@ -195,13 +197,28 @@ spec:
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
-          - weight: 100
-            podAffinityTerm:
-              topologyKey: kubernetes.io/hostname
+          - podAffinityTerm:
               labelSelector:
                 matchLabels:
                   application: patroni
-                  cluster-name: "demo"
+                  cluster-name: demo
+              topologyKey: kubernetes.io/hostname
+            weight: 100
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  application: patroni
+                  cluster-name: demo
+              topologyKey: topology.kubernetes.io/zone
+            weight: 25
+      topologySpreadConstraints:
+      - labelSelector:
+          matchLabels:
+            application: patroni
+            cluster-name: demo
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
       securityContext:
         runAsNonRoot: true
         runAsUser: 999
@@ -229,6 +246,10 @@ spec:
           readOnlyRootFilesystem: true
           capabilities:
             drop: [ALL]
+        resources:
+          requests:
+            cpu: 100m
+            memory: 256Mi
         volumeMounts:
         - name: pgdata
           mountPath: /home/postgres/pgdata

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 20810f13de633834
+# Rendered by scripts/render-charts from chart 3cd7803f26da7e58
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -11,7 +11,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 spec:
   backoffLimit: 10
   template:
@@ -79,7 +79,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 stringData:
   chart.conf: |
     [global]
@@ -98,7 +98,7 @@ stringData:
     pg1-path=/home/postgres/pgdata/pgroot/data
 ---
 # Source: patroni/templates/pgbouncer.yaml
-# Every PgBouncer routes clients to the primary.
+# Every PgBouncer routes clients to the primary. Only readiness removes the PgBouncer of a failed node from this Service.
 apiVersion: v1
 kind: Service
 metadata:
@@ -107,7 +107,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 spec:
   type: "ClusterIP"
   selector:
@@ -128,7 +128,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -145,7 +145,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -155,7 +155,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 rules:
 - apiGroups: ['']
   resources: ["configmaps"]
@@ -173,7 +173,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -193,9 +193,11 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 spec:
   type: "ClusterIP"
+  # Only the label decides. A pod on a NotReady node is marked as not ready, even if its primary is still accepting writes.
+  publishNotReadyAddresses: true
   selector:
     application: patroni
     cluster-name: "no"
@@ -214,7 +216,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
   annotations:
     patroni/cluster: '{"bypass":false,"lock":"store","podsService":"no-members","restapiUser":true,"store":"configmaps","tls":true}'
 spec:
@@ -237,7 +239,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -264,7 +266,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
   annotations:
     patroni/cluster: '{"bypass":false,"lock":"store","podsService":"no-members","restapiUser":true,"store":"configmaps","tls":true}'
 type: Opaque
@@ -357,7 +359,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 spec:
   replicas: 3
   serviceName: "no-members"
@@ -384,13 +386,28 @@ spec:
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
-          - weight: 100
-            podAffinityTerm:
-              topologyKey: kubernetes.io/hostname
+          - podAffinityTerm:
               labelSelector:
                 matchLabels:
                   application: patroni
                   cluster-name: "no"
+              topologyKey: kubernetes.io/hostname
+            weight: 100
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  application: patroni
+                  cluster-name: "no"
+              topologyKey: topology.kubernetes.io/zone
+            weight: 25
+      topologySpreadConstraints:
+      - labelSelector:
+          matchLabels:
+            application: patroni
+            cluster-name: "no"
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
       securityContext:
         runAsNonRoot: true
         runAsUser: 999
@@ -419,6 +436,10 @@ spec:
           readOnlyRootFilesystem: true
           capabilities:
             drop: [ALL]
+        resources:
+          requests:
+            cpu: 100m
+            memory: 256Mi
         volumeMounts:
         - name: pgdata
           mountPath: /home/postgres/pgdata
@@ -570,6 +591,8 @@ spec:
         volumeMounts:
         - name: pgbouncer
           mountPath: /run/pgbouncer
+        - name: pgbouncer-password
+          mountPath: /etc/pgbouncer-password
         - name: settings
           mountPath: /etc/patroni
         - name: certificates
@@ -646,6 +669,12 @@ spec:
         emptyDir: {}
       - name: pgbouncer
         emptyDir: {}
+      - name: pgbouncer-password
+        secret:
+          secretName: "passwords"
+          defaultMode: 0440
+          items:
+          - {key: superuser-password, path: password}
       - name: shm
         emptyDir:
           medium: Memory

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 20810f13de633834
+# Rendered by scripts/render-charts from chart 3cd7803f26da7e58
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -11,7 +11,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 spec:
   backoffLimit: 10
   template:
@@ -74,7 +74,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -91,7 +91,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -101,7 +101,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 rules:
 - apiGroups: ['']
   resources: ["configmaps"]
@@ -119,7 +119,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -138,7 +138,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
   annotations:
     # The volumes survive `helm uninstall`, so their passwords must survive it too.
     helm.sh/resource-policy: keep
@@ -159,9 +159,11 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 spec:
   type: "ClusterIP"
+  # Only the label decides. A pod on a NotReady node is marked as not ready, even if its primary is still accepting writes.
+  publishNotReadyAddresses: true
   selector:
     application: patroni
     cluster-name: "demo"
@@ -180,7 +182,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
   annotations:
     patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
 spec:
@@ -203,7 +205,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -230,7 +232,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
   annotations:
     patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
 type: Opaque
@@ -269,7 +271,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.3.1"
+    helm.sh/chart: "patroni-3.4.0"
 spec:
   replicas: 3
   serviceName: "demo-members"
@@ -295,13 +297,28 @@ spec:
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
-          - weight: 100
-            podAffinityTerm:
-              topologyKey: kubernetes.io/hostname
+          - podAffinityTerm:
               labelSelector:
                 matchLabels:
                   application: patroni
-                  cluster-name: "demo"
+                  cluster-name: demo
+              topologyKey: kubernetes.io/hostname
+            weight: 100
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  application: patroni
+                  cluster-name: demo
+              topologyKey: topology.kubernetes.io/zone
+            weight: 25
+      topologySpreadConstraints:
+      - labelSelector:
+          matchLabels:
+            application: patroni
+            cluster-name: demo
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
       securityContext:
         runAsNonRoot: true
         seccompProfile:
@@ -324,6 +341,10 @@ spec:
           readOnlyRootFilesystem: true
           capabilities:
             drop: [ALL]
+        resources:
+          requests:
+            cpu: 100m
+            memory: 256Mi
         volumeMounts:
         - name: pgdata
           mountPath: /home/postgres/pgdata

@@ -135,6 +135,8 @@ objects:
     name: ${PATRONI_CLUSTER_NAME}
     labels: *cluster
   spec: &primary
+    # Only the label decides. A pod on a NotReady node is marked as not ready, even if its primary is still accepting writes.
+    publishNotReadyAddresses: true
     selector:
       application: ${APPLICATION_NAME}
       cluster-name: ${PATRONI_CLUSTER_NAME}
@@ -203,12 +205,24 @@ objects:
       spec:
         serviceAccountName: ${SERVICE_ACCOUNT}
         terminationGracePeriodSeconds: 120
+        # These are only preferences, so the members also start if there are fewer than three nodes.
+        topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: *cluster
         affinity:
           podAntiAffinity:
             preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100
               podAffinityTerm:
                 topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: *cluster
+            - weight: 25
+              podAffinityTerm:
+                topologyKey: topology.kubernetes.io/zone
                 labelSelector:
                   matchLabels: *cluster
         initContainers:
@@ -228,6 +242,9 @@ objects:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
+          resources: &resources
+            limits:
+              memory: ${MEMORY_LIMIT}
           volumeMounts:
           - {name: '${APPLICATION_NAME}', mountPath: /home/postgres/pgdata}
         containers:
@@ -289,9 +306,7 @@ objects:
             value: ${PATRONI_ADMIN_USERNAME}
           - name: PATRONI_ADMIN_PASSWORD
             valueFrom: {secretKeyRef: {name: '${PATRONI_CLUSTER_NAME}', key: admin-password}}
-          resources:
-            limits:
-              memory: ${MEMORY_LIMIT}
+          resources: *resources
           volumeMounts:
           - {name: '${APPLICATION_NAME}', mountPath: /home/postgres/pgdata}
           - {name: run, mountPath: /run/patroni}

@@ -46,7 +46,9 @@ The first one is what Prometheus asks for.
 - {{ printf "%s.%s.cluster.local" $name $here | quote }}
 - {{ printf "%s.%s" $name $.Release.Namespace | quote }}
 {{- end }}
-- {{ $scope | quote }}
+{{- range list "" "-repl" "-pooler" }}
+- {{ print $scope . | quote }}
+{{- end }}
 {{- end -}}
 
 {{/*
@@ -85,14 +87,24 @@ yes
 {{- define "patroni.password" -}}
 {{- $there := lookup "v1" "Secret" .root.Release.Namespace (include "patroni.scope" .root) | default dict -}}
 {{- $kept := index ($there.data | default dict) (printf "%s-password" .name) -}}
-{{- if index .root.Values.passwords .name -}}
-{{- index .root.Values.passwords .name -}}
+{{- $given := index .root.Values.passwords .name -}}
+{{- if $given -}}
+{{- if and $kept (ne $kept (b64enc $given)) -}}{{- include "patroni.refusePasswordChange" . -}}{{- end -}}
+{{- $given -}}
 {{- else if $kept -}}
 {{- $kept | b64dec -}}
 {{- else if include "patroni.isOnline" .root -}}
 {{- randAlphaNum 24 -}}
 {{- else -}}
 {{- printf "passwords.%s is empty, and the chart cannot generate it without access to Kubernetes (helm template, Argo CD, --dry-run=client): each rendering would produce a new password, and the members could not authenticate. HINT: Either set existingSecret to the name of a Secret, or passwords.%s to a password." .name .name | fail -}}
+{{- end -}}
+{{- end -}}
+
+{{/* A new value would change only the Secret. It is harmless only if the Secret is all that remains of an uninstalled cluster. */}}
+{{- define "patroni.refusePasswordChange" -}}
+{{- $scope := include "patroni.scope" .root -}}
+{{- if or .root.Release.IsUpgrade (lookup "v1" "PersistentVolumeClaim" .root.Release.Namespace (printf "pgdata-%s-0" $scope)) -}}
+{{- printf "passwords.%s differs from the password in the Secret %q, and the chart cannot change the password of an existing cluster. HINT: Set passwords.%s to '' to keep the current password. To change it, see \"Rotating passwords\" in docs/kubernetes-operations.md." .name $scope .name | fail -}}
 {{- end -}}
 {{- end -}}
 

@@ -73,6 +73,7 @@ backups:
   restore: {stanza: '', time: ''}
   settings: {}
   resources: {requests: {cpu: 50m, memory: 64Mi}}
+jobs: {resources: {requests: {cpu: 10m, memory: 64Mi}}}
 extraInitContainers: []
 extraContainers: []
 extraVolumes: []

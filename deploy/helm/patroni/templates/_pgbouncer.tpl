@@ -47,6 +47,7 @@ pgbouncer.ini: |
     containerPort: 6432
     protocol: TCP
   {{- /* In a member's pod, a failed probe would also remove PostgreSQL from the Services. */}}
+  {{- /* The probe does not log in to the primary, because clients must be able to connect and wait while there is none. */}}
   {{- if eq .Values.pgbouncer.mode "deployment" }}
   readinessProbe:
     exec:
@@ -57,6 +58,7 @@ pgbouncer.ini: |
   env:
   - name: PGBOUNCER_AUTH_USER
     value: {{ .Values.superuser | quote }}
+  {{- /* Images for charts before 3.4.0 do not read the volume pgbouncer-password. */}}
   - name: PGBOUNCER_AUTH_PASSWORD
     valueFrom:
       secretKeyRef:
@@ -68,10 +70,24 @@ pgbouncer.ini: |
   volumeMounts:
   - name: pgbouncer
     mountPath: /run/pgbouncer
+  - name: pgbouncer-password
+    mountPath: /etc/pgbouncer-password
   - name: settings
     mountPath: /etc/patroni
   {{- if ne (include "patroni.tls" .) "none" }}
   - name: certificates
     mountPath: /etc/certificates
   {{- end }}
+{{- end -}}
+
+{{/* Unlike an environment variable, the mounted password follows a rotation. */}}
+{{- define "patroni.pgbouncerVolumes" -}}
+- name: pgbouncer
+  emptyDir: {}
+- name: pgbouncer-password
+  secret:
+    secretName: {{ include "patroni.secret" . | quote }}
+    defaultMode: 0440
+    items:
+    - {key: superuser-password, path: password}
 {{- end -}}

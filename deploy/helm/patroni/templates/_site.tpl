@@ -68,6 +68,9 @@ Unlike an environment variable set by a wrapper, the file also applies to comman
       fieldRef:
         fieldPath: metadata.labels['topology.kubernetes.io/zone']
   {{- end }}
+  {{- with .Values.resources }}
+  resources: {{- toYaml . | nindent 4 }}
+  {{- end }}
   volumeMounts:
   - name: run
     mountPath: /run/patroni

@@ -33,10 +33,7 @@ spec:
     - name: PATRONICTL_CONFIG_FILE
       value: /etc/patroni
     {{- include "patroni.storeVariables" . | nindent 4 }}
-    resources:
-      requests:
-        cpu: 10m
-        memory: 64Mi
+    resources: {{- toYaml .Values.jobs.resources | nindent 6 }}
     volumeMounts:
     - name: settings
       mountPath: /etc/patroni

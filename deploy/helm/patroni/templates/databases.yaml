@@ -4,7 +4,7 @@
 {{- $domain := printf "%s.svc" .Release.Namespace }}
 {{- range $roles }}
 ---
-# The Job below adds the keys password, uri, read-only-uri and pooler-uri. They are not rendered, so upgrades leave them unchanged.
+# The Job below adds the password and the URIs. They are not rendered, so upgrades leave them unchanged.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -93,10 +93,7 @@ spec:
           key: {{ .passwordKey | default "password" | quote }}
     {{- end }}
     {{- end }}
-    resources:
-      requests:
-        cpu: 10m
-        memory: 64Mi
+    resources: {{- toYaml .Values.jobs.resources | nindent 6 }}
   {{- if $tls }}
     volumeMounts:
     - name: certificates

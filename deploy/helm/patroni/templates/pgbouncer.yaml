@@ -3,7 +3,7 @@
 {{- $scope := include "patroni.scope" . }}
 {{- $isDeployment := eq .Values.pgbouncer.mode "deployment" }}
 {{- $selector := $isDeployment | ternary (printf "%s\napp.kubernetes.io/name: patroni-pooler" (include "patroni.clientLabel" .)) (include "patroni.selector" .) }}
-# Every PgBouncer routes clients to the primary.
+# Every PgBouncer routes clients to the primary. Only readiness removes the PgBouncer of a failed node from this Service.
 apiVersion: v1
 kind: Service
 metadata:
@@ -64,8 +64,7 @@ spec:
       containers:
       {{- include "patroni.pgbouncerContainer" . | nindent 6 }}
       volumes:
-      - name: pgbouncer
-        emptyDir: {}
+      {{- include "patroni.pgbouncerVolumes" . | nindent 6 }}
       - name: settings
         secret:
           secretName: '{{ $scope }}-settings'

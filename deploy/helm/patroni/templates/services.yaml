@@ -13,6 +13,8 @@ metadata:
 spec:
   type: {{ .Values.service.type | quote }}
   {{- if eq (include "patroni.store" .) "configmaps" }}
+  # Only the label decides. A pod on a NotReady node is marked as not ready, even if its primary is still accepting writes.
+  publishNotReadyAddresses: true
   selector:
     {{- include "patroni.selector" . | nindent 4 }}
     role: {{ .Values.leaderLabelValue | quote }}

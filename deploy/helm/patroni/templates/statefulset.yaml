@@ -59,25 +59,7 @@ spec:
       {{- with .Values.tolerations }}
       tolerations: {{- toYaml . | nindent 6 }}
       {{- end }}
-      affinity:
-        {{- if .Values.affinity }}
-        {{- toYaml .Values.affinity | nindent 8 }}
-        {{- else }}
-        podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-          - weight: 100
-            podAffinityTerm:
-              topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: {{- include "patroni.selector" . | nindent 18 }}
-        {{- end }}
-      {{- with .Values.topologySpreadConstraints }}
-      topologySpreadConstraints:
-      {{- range . }}
-      {{- $members := dict "matchLabels" (include "patroni.selector" $ | fromYaml) }}
-      - {{ set (deepCopy .) "labelSelector" (.labelSelector | default $members) | toYaml | indent 8 | trim }}
-      {{- end }}
-      {{- end }}
+      {{- include "patroni.placement" . | nindent 6 }}
       securityContext: {{- include "patroni.podSecurity" . | nindent 8 }}
       initContainers:
       # The volume's mount point belongs to root, so the data directory is a private subdirectory.
@@ -100,6 +82,10 @@ spec:
           [ ! -d /home/postgres/pgdata/pgroot/data ] || chmod 0700 /home/postgres/pgdata/pgroot/data
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext: {{- include "patroni.containerSecurity" . | nindent 10 }}
+        {{- /* An init container runs before the others, so the same resources add nothing to those of the pod. */}}
+        {{- with .Values.resources }}
+        resources: {{- toYaml . | nindent 10 }}
+        {{- end }}
         volumeMounts:
         - name: pgdata
           mountPath: /home/postgres/pgdata
@@ -242,8 +228,7 @@ spec:
       - name: tmp
         emptyDir: {}
       {{- if $hasSidecar }}
-      - name: pgbouncer
-        emptyDir: {}
+      {{- include "patroni.pgbouncerVolumes" . | nindent 6 }}
       {{- end }}
       - name: shm
         emptyDir:
