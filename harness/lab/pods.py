@@ -1,4 +1,4 @@
-"""A namespace on the single-node Kubernetes of scripts/kubernetes-node, and a client that writes to a database in it."""
+"""A namespace on the Kubernetes cluster of KUBECONFIG, and a client that writes to a database in it."""
 
 import base64
 import itertools
@@ -19,28 +19,16 @@ TIMEOUT = 600
 
 
 class Namespace:
-    """Creates a namespace with its own volumes. `close` deletes them."""
+    """Creates a namespace. `close` deletes it."""
 
-    def __init__(self, name: str, directory: Path) -> None:
-        self.name = name
+    def __init__(self, name: str, timeout: float = TIMEOUT) -> None:
+        self.name, self._timeout = name, timeout
         self.kubectl('create', 'namespace', name)
-        for number in range(12):
-            (path := directory / f'{name}-{number}').mkdir()
-            node = {'key': 'kubernetes.io/hostname', 'operator': 'In', 'values': ['node']}
-            volume = {
-                'capacity': {'storage': '10Gi'},
-                'accessModes': ['ReadWriteOnce', 'ReadWriteMany'],
-                'storageClassName': name,
-                'local': {'path': str(path)},
-                'nodeAffinity': {'required': {'nodeSelectorTerms': [{'matchExpressions': [node]}]}},
-            }
-            self.create('PersistentVolume', path.name, spec=volume)
 
     def close(self) -> None:
         self.kubectl('delete', 'statefulsets,deployments,jobs', '--all')
         self.kubectl('delete', 'pods', '--all', '--grace-period=1')
         self.kubectl('delete', 'namespace', self.name)
-        self.kubectl('delete', 'persistentvolumes', '-l', f'test={self.name}')
 
     def run(self, *command: str | Path, text: str | None = None) -> str:
         result = subprocess.run(command, input=text, capture_output=True, text=True, timeout=3 * TIMEOUT, check=False)
@@ -55,7 +43,7 @@ class Namespace:
         self.run('helm', command, release, chart, '-n', self.name, '-f', '-', *options, text=json.dumps(values))
 
     def create(self, kind: str, name: str, **fields: Any) -> None:
-        metadata = {'name': name, 'labels': {'test': self.name}}
+        metadata = {'name': name}
         self.kubectl('create', '-f', '-', text=json.dumps({'apiVersion': 'v1', 'kind': kind, 'metadata': metadata} | fields))
 
     def get(self, *arguments: str) -> Any:
@@ -80,9 +68,9 @@ class Namespace:
                 errors.append(str(error))
                 return None
 
-        if result := poll(attempt, TIMEOUT, 3):
+        if result := poll(attempt, self._timeout, 3):
             return result
-        raise Failed(f'timed out waiting until {what}: {errors[-1]}\n{self.kubectl("get", "pods,jobs")}')
+        raise Failed(f'timed out waiting until {what}: {errors[-1]}\n{self.kubectl("get", "pods,jobs", "-owide")}')
 
 
 class Writer(threading.Thread):
