@@ -123,9 +123,9 @@ import Testing
             try await two.startFollowing(one)
             try await two.catchUp(with: one)
             var connection = try await SQLConnection.open(two.superuser, by: soon())
-            let wal = two.server.files.walDirectory
+            let files = two.server.files
             let promoted = try await DivergedConsumerDetector().updated(
-                after: keep(wanted, two), walDirectory: wal, connection, by: soon())
+                after: keep(wanted, two), files, connection, by: soon())
             let shared = try #require(try await two.value("SELECT pg_last_wal_replay_lsn()"))
             try await two.promote()
 
@@ -136,7 +136,7 @@ import Testing
             try await two.promote()
             connection = try await SQLConnection.open(two.superuser, by: soon())
             let restarted = try await DivergedConsumerDetector().updated(
-                after: keep(wanted, two), walDirectory: wal, connection, by: soon())
+                after: keep(wanted, two), files, connection, by: soon())
 
             let consumers = ["ahead": "1/0", "behind": shared, "late": late].map { slot, start in
                 let login = two.superuser.text
@@ -151,11 +151,14 @@ import Testing
                 try await two.value("SELECT count(active_pid) FROM pg_replication_slots") == "3"
             }
             let round = try await keep(wanted, two)
-            for previous in [promoted, restarted] {
-                let detector = try await previous.updated(after: round, walDirectory: wal, connection, by: soon())
+            // The consumers connected before the first pass of the first detector, as they can while the agent is down.
+            for previous in [DivergedConsumerDetector(), promoted, restarted] {
+                let detector = try await previous.updated(after: round, files, connection, by: soon())
                 #expect(Array(detector.problemsBySlotName.keys) == ["ahead"])
                 #expect(detector.warnings.map { $0.contains("\"late\"") } == [true])
             }
+            let later = try await DivergedConsumerDetector().updated(after: round, files, connection, by: soon())
+            #expect(later.problemsBySlotName.isEmpty, "only the first connection of a consumer is checked")
             await connection.close()
             #expect(Array(round.problemsBySlotName.keys) == ["old"])
         }

@@ -16,6 +16,7 @@ package enum AgentFile: String, Sendable, CaseIterable {
     case partialRewind = "patroni.rewinding"
     case newTablespaceLink = "patroni.link"
     case slotHistory = "patroni.suspended_slots"
+    case awaitedConsumers = "patroni.awaited_consumers"
     /// Backups skip the contents of `pg_wal`, and pg_rewind does not copy a file with this prefix.
     case walReserve = "pg_wal/pgsql_tmp.reserve"
     case archivedHistory = "pg_wal/patroni.history"

@@ -18,18 +18,36 @@ struct DivergedConsumerDetector: Sendable {
     /// A problem remains until a pass finds its slot missing, or the server is a replica again.
     private(set) var problemsBySlotName: [String: String] = [:]
 
+    /// The role and the awaited slots as last stored, or nil before the first pass. The LSNs alone cause no write, because
+    /// they advance constantly on a replica.
+    private var stored: (isPrimary: Bool, names: Set<String>)?
+
     private static let query = """
         SELECT slot_name,
          pg_catalog.substring(query, '^START_REPLICATION .*? LOGICAL +([[:xdigit:]]+/[[:xdigit:]]+)(?: |;|$)') AS start
         FROM pg_catalog.pg_replication_slots LEFT JOIN pg_catalog.pg_stat_activity ON pid = active_pid
         """
 
-    /// Returns the state after a pass of slot management.
+    /// Returns the state after a pass of slot management. The first pass continues from the previous agent process, because
+    /// a consumer can connect while no agent is running.
     func updated(
+        after round: SlotReconciliationResult, _ files: ServerFiles, _ connection: SQLConnection, by deadline: Moment
+    ) async throws(SQLError) -> Self {
+        let file = AwaitedConsumersFile(dataDirectory: files.dataDirectory)
+        var previous = self
+        if stored == nil { previous.awaitedSlots = await offPool { file.read() } }
+        var next = try await previous.checkingConsumers(
+            after: round, walDirectory: files.walDirectory, connection, by: deadline)
+        let (awaited, names) = (next.awaitedSlots, Set(next.awaitedSlots.keys))
+        next.stored = stored ?? (round.isPrimary, [])
+        guard stored?.isPrimary != round.isPrimary || stored?.names != names else { return next }
+        if await offPool({ (try? file.write(awaited)) != nil }) { next.stored = (round.isPrimary, names) }
+        return next
+    }
+
+    private func checkingConsumers(
         after round: SlotReconciliationResult, walDirectory: FilePath, _ connection: SQLConnection, by deadline: Moment
-    )
-        async throws(SQLError) -> Self
-    {
+    ) async throws(SQLError) -> Self {
         let slots = round.existing.filter { $0.kind != .physical }
         var next = Self()
         for slot in slots where !round.isPrimary || !slot.isActive { next.awaitedSlots[slot.name] = slot.confirmedLSN }

@@ -89,8 +89,7 @@ final class SlotManager {
             }
             let updated = try? await connections.withMaintenanceConnection(by: deadline) {
                 connection throws(SQLError) in
-                try await consumers.updated(
-                    after: round, walDirectory: ServerFiles(instance.settings).walDirectory, connection, by: deadline)
+                try await consumers.updated(after: round, ServerFiles(instance.settings), connection, by: deadline)
             }
             consumers = updated ?? consumers
             report(round)
