@@ -52,6 +52,37 @@ extension IntegrationTests {
             }
         }
 
+        @Test func `a starting replica keeps its data while restore_command fails`() async throws {
+            let ours = try await Lab.shared.value.ours
+            var options = Self.options
+            options.dynamicPostgres.append("remove_data_directory_on_rewind_failure: true")
+            options.postgres.append("recovery_conf: {restore_command: 'false'}")
+            try await TestCluster.with(.embedded, members: [ours, ours], options: options) { cluster in
+                let leader = try await cluster.waitForLeader()
+                let standby = try #require(try await cluster.replicas().first)
+                let data = standby.dataDirectory
+                try await standby.stop()
+                // The WAL ends directly after the backup's checkpoint record, so the server cannot become consistent.
+                try await Shell.check(
+                    """
+                    rm -r \(data) && PGPASSWORD=secret-r \(cluster.lab.postgresPrograms)/pg_basebackup -D \(data) -c fast \
+                    -h 127.0.0.1 -p \(leader.postgresPort) -U replicator && cd \(data) && touch kept &&
+                    chown -R --reference=\(leader.dataDirectory) . && set -- pg_wal/0* &&
+                    truncate -s $((0x$(sed -n 's|^CHECKPOINT LOCATION: .*/||p' backup_label) % 16777216 + 128)) $1 &&
+                    truncate -s 16M $1 && shift && rm -f "$@"
+                    """)
+                for _ in 1...6 { try await leader.sql("SELECT pg_create_restore_point('a'), pg_switch_wal()") }
+                try await leader.sql("CHECKPOINT")
+                try standby.start()
+                try await eventually("the agent has diagnosed the stall", within: .seconds(90)) {
+                    await standby.agent?.log.contains("has already been removed") == true
+                }
+                try await steadily("the data is kept", for: .seconds(5), every: .seconds(1)) {
+                    try await Shell.run("test -e \(data)/kept").succeeded
+                }
+            }
+        }
+
         /// What systemd hears of a service with `Type=notify` (HA-001, HA-011, CFG-284, CFG-515, TOOL-072).
         private func expectReports(of member: TestMember, _ heard: ServiceEar) async throws {
             #expect(try await heard.messages().first { !$0.hasPrefix("EXTEND_TIMEOUT_USEC=") } == "READY=1")

@@ -136,6 +136,17 @@ import Testing
         }
     }
 
+    @Test func `a backup waits for a clone only while that clone makes progress`() {
+        let start = Moment(nanoseconds: 0)
+        var (tracker, replica) = (CloneProgressTracker(at: start), Member(name: "b"))
+        replica.state = .creatingReplica
+        let waits = [(10, 1), (20, 2), (30, 0), (34, 2), (36, 2), (37, 3)].map { minutes, percentage in
+            replica.rebuild = RebuildProgress(.baseBackup, percentage: percentage)
+            return tracker.isAdvancing([replica], at: start + .seconds(minutes * 60))
+        }
+        #expect(waits == [true, true, true, true, false, true])
+    }
+
     @Test func `the archiver is monitored while a restore is prepared`() {
         let role = BackupRole.primary(Timeline(1))
         #expect(role.duringRestore(at: .prepare) == .restoringPrimary(Timeline(1)))

@@ -42,7 +42,8 @@ package actor BackupService {
     private var verified: (label: String?, end: UInt64)?
 
     private var assignedAt = Moment(nanoseconds: 0)
-    /// Whether a due backup waits for ``isFirstReplicaPending`` to become false.
+    private var clones = CloneProgressTracker(at: Moment(nanoseconds: 0))
+    /// Whether a due backup waits for ``isFirstReplicaPending()`` to become false.
     private var isBackupPostponed = false
 
     package init(
@@ -86,14 +87,14 @@ package actor BackupService {
 
     /// Whether a restore or a major upgrade has left the primary without a replica, and a clone is under way. A backup would
     /// slow down that clone, on which redundancy and strictly synchronous commits depend.
-    private var isFirstReplicaPending: Bool {
+    private func isFirstReplicaPending() -> Bool {
         guard let cluster, !cluster.currentPlans.isEmpty else { return false }
         let replicas = cluster.members.filter { $0.name != status.current.name }
         let timeline = status.current.server.running?.timeline
         if replicas.contains(where: { $0.replicationState == "streaming" && $0.timeline == timeline }) { return false }
         // The replicas need a moment to stop and to begin their clones.
-        return !replicas.isEmpty && time.now < assignedAt + status.current.settings.ttl
-            || replicas.contains { $0.state == .creatingReplica }
+        return clones.isAdvancing(replicas, at: time.now)
+            || !replicas.isEmpty && time.now < assignedAt + status.current.settings.ttl
     }
 
     /// Adapts to a new role or new settings, and starts the worker if it is due.
@@ -111,10 +112,11 @@ package actor BackupService {
                 finishJob(
                     BackupError("the backup was cancelled, because the member's role or the repository has changed"))
                 (observed, verified, assignedAt) = (BackupObservations(), nil, time.now)
+                clones = CloneProgressTracker(at: time.now)
             }
             (assignment, backoff, nextRepositoryCheck, nextArchiverCheck) = (new, nil, time.now, time.now)
         }
-        if isBackupPostponed, !isFirstReplicaPending { (isBackupPostponed, nextRepositoryCheck) = (false, time.now) }
+        if isBackupPostponed, !isFirstReplicaPending() { (isBackupPostponed, nextRepositoryCheck) = (false, time.now) }
         guard let settings = member.backup.shared, worker == nil,
             time.now >= nextRepositoryCheck || job?.state == .waiting
         else { return }
@@ -179,7 +181,7 @@ package actor BackupService {
                 nextRepositoryCheck = min(nextRepositoryCheck, time.now + Self.retryInterval)
                 return
             }
-            if schedule.isBackupMissing, isFirstReplicaPending {
+            if schedule.isBackupMissing, isFirstReplicaPending() {
                 if !exchange(&isBackupPostponed, with: true) {
                     log.info("postponing the backup until a replica has been cloned")
                 }

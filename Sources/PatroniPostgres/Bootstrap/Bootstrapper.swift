@@ -162,9 +162,10 @@ struct Bootstrapper {
     }
 
     func cloneObstacle(for plan: ClonePlan) async -> String? {
-        guard let source = plan.source?.endpoint.map(ServerAddress.init),
-            let version = await instance.binaries.majorVersion(by: time.now + .seconds(10))
-        else { return nil }
+        guard let source = plan.source?.endpoint.map(ServerAddress.init) else { return nil }
+        guard let version = await instance.binaries.majorVersion(by: time.now + .seconds(10)) else {
+            return "could not determine the version of the PostgreSQL binaries"
+        }
         let server = instance.server(version: version * 10000)
         if plan.method == .repository { return await rebuilder.restoreObstacle(for: server, plan) }
         let creation = ReplicaCreation(

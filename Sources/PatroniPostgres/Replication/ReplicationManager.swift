@@ -162,7 +162,11 @@ struct ReplicationManager {
                 startLSN: LSN(position - position % size)
             ).findStreamingObstacle(by: deadline, time: time)
         } else {
-            obstacle = await findRemovedWAL(forStartFrom: connection, by: deadline)
+            let removed = await findRemovedWAL(forStartFrom: connection, by: deadline)
+            // A failure of the archive can be brief, and then is no reason to replace the data.
+            let hasRestoreCommand = recovery.parameters["restore_command"]?.isEmpty == false
+            let advice = "unless restore_command supplies that segment, reinitialize this member"
+            obstacle = removed.map { hasRestoreCommand ? .recoverable("\($0); \(advice)") : .walRemoved($0) }
         }
         // A cascading replica tries the leader first.
         return upstream.member?.role == .primary ? obstacle.flatMap(rebuilder.reinterpret) : obstacle
@@ -170,9 +174,7 @@ struct ReplicationManager {
 
     /// Returns the upstream server's error if it has removed the segment that a starting replica is waiting for. For
     /// example, pg_rewind succeeds even if its source lacks the WAL after the fork.
-    private func findRemovedWAL(forStartFrom connection: ConnectionString, by deadline: Moment) async
-        -> StreamingFailure?
-    {
+    private func findRemovedWAL(forStartFrom connection: ConnectionString, by deadline: Moment) async -> String? {
         guard let postmaster = tracker.runningPostmaster, await postmaster.status(by: deadline) == .starting,
             let first = await snapshotWait.replayPosition(of: postmaster), first.isWaiting
         else { return nil }
@@ -185,7 +187,7 @@ struct ReplicationManager {
         let segment = first.segmentStart.rawValue / source.segmentSize
         let timeline = source.history.rows.first { segment < $0.switchpoint.rawValue / source.segmentSize }?.timeline
         let obstacle = await source.streamingObstacle(atSegment: segment, on: timeline ?? source.timeline)
-        return if case .walRemoved = obstacle { obstacle } else { nil }
+        return if case .walRemoved(let reason) = obstacle { reason } else { nil }
     }
 
     /// Moves the first responding upstream host of a standby cluster to the front of the host list, and returns whether
