@@ -1,4 +1,4 @@
-// When etcd comes back after an outage: leaders at once, all others one after the other.
+// The leader and all other members reconnect after an outage of etcd. `AttemptsTests` checks their different delays.
 
 import Glibc
 import PatroniClusterModel
@@ -11,7 +11,7 @@ import Testing
 @testable import PatroniDCS
 
 @Suite(.fewAtATime) struct EtcdReturnTests {
-    @Test func `whoever has no lease to lose takes a little longer`() async throws {
+    @Test func `all members reconnect, and the leader keeps its lock`() async throws {
         let bench = try await StoreBench(.etcd3, ownServers: 1)
         let servers = try #require(bench.etcd)
         let leader = try await bench.store("leader")
@@ -29,22 +29,22 @@ import Testing
         await bench.pause(8)
         try servers.start(0)
         try await servers.waitUntilHealthy(0)
-        let began = bench.time.now
-        #expect(await renewal.value - began < .seconds(3))
-        var times: [Moment] = []
-        for task in waiting { times.append(await task.value) }
-        let span = try #require(times.max()) - (try #require(times.min()))
-        #expect(span > .seconds(1), "all came within \(span)")
+        #expect(await renewal.value)
+        for task in waiting { #expect(await task.value == "leader") }
         for store in others + [leader] { await store.close() }
     }
 
-    private static func firstAnswer(_ store: any DCSClient, _ bench: StoreBench) async -> Moment {
-        while (try? await store.readLatestCluster(by: bench.soon(10))) == nil {}
-        return bench.time.now
+    private static func firstAnswer(_ store: any DCSClient, _ bench: StoreBench) async -> MemberName? {
+        while true {
+            if let cluster = try? await store.readLatestCluster(by: bench.soon(10)) { return cluster.leaderName }
+        }
     }
 
-    private static func firstRenewal(_ store: any DCSClient, _ bench: StoreBench) async -> Moment {
-        while await store.renewLeader(by: bench.soon(10)).outcome != .held {}
-        return bench.time.now
+    private static func firstRenewal(_ store: any DCSClient, _ bench: StoreBench) async -> Bool {
+        while true {
+            let outcome = await store.renewLeader(by: bench.soon(10)).outcome
+            if case .unknown = outcome { continue }
+            return outcome == .held
+        }
     }
 }
