@@ -75,8 +75,8 @@ package actor Agent {
     /// Starts a cycle as soon as possible.
     nonisolated func wakeLoop() { wakeUp.wake(.apiRequest) }
 
-    /// Makes the agent exit cleanly after the current cycle.
-    package func requestShutdown() { loop.state.requests.requestShutdown() }
+    /// Makes the agent exit cleanly after the current cycle, or after the wait of a ``PodDeparture``.
+    package func requestShutdown() { loop.control.shutdownDelay.requestShutdown() }
 
     /// Makes the agent read its configuration file again before the next cycle.
     package func requestReload() { loop.state.requests.requestReload() }

@@ -103,6 +103,14 @@ extension IntegrationTests {
                 try await Shell.check("chmod 644 \(replica.configurationFile)")
                 replica.agent?.send(SIGHUP)
 
+                if try await leader.sql("SELECT current_setting('server_version_num')::int >= 150000") == "t" {
+                    // The C locale has no version.
+                    let locale = "TEMPLATE template0 ENCODING 'UTF8' LOCALE_PROVIDER icu ICU_LOCALE 'en' LOCALE 'C'"
+                    try await leader.sql("CREATE DATABASE moved \(locale) COLLATION_VERSION '1.0'")
+                    try await expect([.pendingRestart, .collationMismatch], on: leader)
+                    try await leader.sql("ALTER DATABASE moved REFRESH COLLATION VERSION")
+                }
+
                 try await leader.sql("ALTER SYSTEM SET fsync = off")
                 try await leader.sql("SELECT pg_reload_conf()")
                 try await expect([.pendingRestart, .unsafeSetting], on: leader)

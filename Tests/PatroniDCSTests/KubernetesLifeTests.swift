@@ -46,6 +46,23 @@ import Testing
         #expect(doubt.isDead(at: end + .seconds(31), ttl: .seconds(30)))
     }
 
+    @Test func `a member has the node and the state of its pod`() throws {
+        func member(_ more: String) throws -> Member? {
+            Cluster(keys: KubernetesClusterSnapshot(pods: [try pod(more, status: "{}")]).keys).member("p")
+        }
+        #expect(try member(Self.ready + ", spec: {nodeName: n1}")?.pod == MemberPod(node: "n1"))
+        #expect(try member(Self.lost)?.pod == MemberPod(node: nil, isNodeUnready: true))
+        #expect(try member(Self.deleted)?.pod == MemberPod(node: nil, terminationGrace: .seconds(30)))
+        #expect(try member(Self.deleted)?.json[MemberPod.fieldName] == nil)
+    }
+
+    @Test func `the eviction from a lost node does not bring an expired member back`() throws {
+        var pods = PodLivenessTracker()
+        pods.observe([try pod(Self.lost)], at: at(100))
+        pods.observe([try pod(", deletionTimestamp: '2026-01-01T00:00:30Z'" + Self.lost)], at: at(400))
+        #expect(pods.hasExpired("p", at: at(401), ttl: .seconds(20)))
+    }
+
     @Test func `a pod in doubt counts as long as its agent speaks`() throws {
         var pods = PodLivenessTracker()
         func isGone(_ seconds: Double) -> Bool { pods.hasExpired("p", at: at(seconds), ttl: .seconds(20)) }

@@ -1,5 +1,5 @@
 // Causes of an outage that the members' election reports do not show: split-brain, a synchronous standby that is down,
-// and a full volume.
+// missing data and a full volume.
 
 import PatroniClusterModel
 import PatroniDiagnostics
@@ -17,6 +17,19 @@ extension Assessment {
             Stop the clients' writes to all but one. The agents demote each primary without the leader lock\
             \(settings.isPaused ? " when maintenance mode ends" : ""), which discards its new commits, so save those first.
             """, details: leader.map { ["\($0.name) holds the leader lock."] } ?? [])
+    }
+
+    var noDataHeadline: Headline {
+        let leftovers = """
+            Kubernetes still has the objects of an earlier installation: \(facts.scope)-config, \(facts.scope)-sync and \
+            the leader lock (ConfigMaps, Endpoints or a Lease). "helm uninstall" does not delete them.
+            """
+        return Headline(
+            .bad, "Writes unavailable. The cluster exists in the DCS, but no member has any data.",
+            """
+            Restore a backup. To create a new, empty cluster instead, run \"patronictl remove \(facts.scope)\" \
+            and restart the agents.
+            """, details: facts.cluster.members.contains { $0.pod != nil } ? [leftovers] : [])
     }
 
     /// The standbys in `/sync` that have no member key or whose agent is not responding.

@@ -20,7 +20,7 @@ extension Assessment {
         let candidates = outage == nil ? candidateProblems : []
         let all =
             clusterWideProblems + replicaProblems + candidates + reachableMembers.flatMap(reportedProblems)
-            + componentProblems + pendingRestartProblems
+            + unreadyNodeProblems + componentProblems + pendingRestartProblems
         return all.filter { $0.severity != .info } + all.filter { $0.severity == .info }
     }
 
@@ -139,6 +139,17 @@ extension Assessment {
                 ClusterProblem(.other, on: name, message: "\(name) reports: \(trouble.text)".withFullStop, advice: ""))
         }
         return problems
+    }
+
+    private var unreadyNodeProblems: [ClusterProblem] {
+        reachableMembers.compactMap { member in
+            guard let pod = facts.cluster.member(member.name)?.pod, pod.isNodeUnready else { return nil }
+            let handover = member.isLeader ? " The leader hands over if a replica on a ready node can be promoted." : ""
+            return ClusterProblem(
+                .nodeNotReady, on: member.name,
+                message: "The Kubernetes node \(pod.node.map { "\($0) " } ?? "")of \(member.name) is not ready.",
+                advice: "Check its kubelet and its connection to the API server, before the pod is evicted.\(handover)")
+        }
     }
 
     private var componentProblems: [ClusterProblem] {

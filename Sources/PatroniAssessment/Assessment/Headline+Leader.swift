@@ -11,7 +11,9 @@ extension Assessment {
     static let leaderAvailabilityRules = [
         HeadlineRule(.leaderUnreachable) { assessment in
             guard let leader = assessment.leader, leader.isUnreachable else { return nil }
-            let waits = !assessment.settings.isPaused && !assessment.failoverCandidates.isEmpty
+            let waits =
+                !assessment.settings.isPaused && !assessment.failoverCandidates.isEmpty
+                && !assessment.lacksVoters
             let loss = """
                 Replication is asynchronous, so a failover loses the commits that no replica has received. To keep \
                 them, bring \(leader.name) back online first.
@@ -37,7 +39,7 @@ extension Assessment {
                 isFinal
                     ? "No replica can be promoted. Restore the connection between \(leader.name) and the DCS."
                     : assessment.failoverAdvice(for: leader),
-                adviceNeedsLeaseCountdown: !isFinal && !assessment.settings.isPaused)
+                adviceNeedsLeaseCountdown: !isFinal && !assessment.settings.isPaused && !assessment.lacksVoters)
         },
         HeadlineRule(.leaderDown) { assessment in
             guard let leader = assessment.leader else { return nil }
@@ -83,12 +85,22 @@ extension Assessment {
 
     static let failedPromotionAdvice = "The last promotion failed. Fix the error below. The agents retry automatically."
 
+    /// Whether an election cannot be won, because the missing quorum standbys might have acknowledged commits.
+    private var lacksVoters: Bool {
+        let (sync, missing) = (facts.cluster.sync, unavailableSynchronousStandbys.count)
+        return missing > 0 && sync.standbys.count - missing <= sync.quorum
+    }
+
     private func failoverAdvice(for leader: Member) -> String {
         if settings.isPaused {
             let warning = " If PostgreSQL is still running on \(leader.name), a failover causes split-brain."
             return maintenanceModeAdvice + (leader.isUnreachable ? warning : "")
         }
         if failoverCandidates.isEmpty { return "No replica can be promoted. Bring \(leader.name) back online." }
+        if lacksVoters {
+            let names = ([leader.name] + unavailableSynchronousStandbys).map(\.text).joinedAsList("or")
+            return "Too few quorum standbys are responding for an automatic failover. Bring \(names) back online."
+        }
         return "Wait for automatic failover. \(candidateNames) will be promoted when the leader lock expires"
     }
 

@@ -312,13 +312,7 @@ extension Assessment {
         }
         let against = promotionObstacles
         if !against.isEmpty, against.allSatisfy({ $0.word == "no_data" }), against.count >= members.count {
-            return Headline(
-                .bad, "Writes unavailable. The cluster exists in the DCS, but no member has any data.",
-                """
-                Restore a backup. To create a new, empty cluster instead, run \"patronictl remove \(facts.scope)\" \
-                and restart the agents.
-                """
-            )
+            return noDataHeadline
         }
         if let restore = facts.cluster.currentRestore, restore.isCommitted, restore.isInProgress,
             facts.cluster.membersAwaitingRestoredData.count == facts.cluster.members.count

@@ -176,7 +176,14 @@ package struct FailureReadiness: Sendable, Hashable {
                         advice: downtimeAdvice(forecast, live)))
             }
         } else {
-            found.append(permanentOutageProblem(forecast, live))
+            let problem = permanentOutageProblem(forecast, live)
+            if case .hostFailure(let name) = forecast.event, let node = live.sharedNode(of: name),
+                live.ignoringSharedNodes.forecast(forecast.event).maximumDowntime != nil
+            {
+                found.append(node.explaining(problem))
+            } else {
+                found.append(problem)
+            }
         }
         if case .unreplicatedWAL(_, let limit) = forecast.loss, let most = budget.maximumDataLoss, limit > most {
             found.append(

@@ -78,6 +78,7 @@ extension LiveCluster {
         if case .hostFailure(let name) = event, let problem = dcsVoters.quorumProblem(withoutNodeOf: name) {
             return forecastQuorumLoss(event, problem, losing: [name])
         }
+        if case .hostFailure(let name) = event, let node = sharedNode(of: name) { return forecastLoss(of: node, event) }
         return switch event {
         case .hostFailure(let name) where name == leader: forecastLeaderLoss(event, .dead)
         case .networkPartition(let name) where name == leader: forecastLeaderLoss(event, .isolated)
@@ -180,7 +181,8 @@ extension LiveCluster {
             event, from: leader, possibleNextLeaders: leader.map { [$0] } ?? [], writes: writeImpact(without: names))
         let rest = names.reduce(self) { $0.without($1) }.with(settings)
         forecast.remainingFailoverCandidates = leader.map {
-            rest.forecastLeaderLoss(.hostFailure($0), .dead).possibleNextLeaders
+            if let node = rest.sharedNode(of: $0) { return rest.forecastLoss(of: node, event).possibleNextLeaders }
+            return rest.forecastLeaderLoss(.hostFailure($0), .dead).possibleNextLeaders
         }
         if leader == nil {
             forecast.remarks = ["the cluster currently has no leader. Run \"patronictl why\" for the reason"]
@@ -212,6 +214,10 @@ extension LiveCluster {
 
     /// Returns the synchronous standbys that the leader would select from the streaming replicas.
     func synchronousStandbys(of leader: MemberName) -> [MemberName] {
+        SynchronousReplication.selectStandbys(synchronousReplicationInput(of: leader))
+    }
+
+    func synchronousReplicationInput(of leader: MemberName) -> SynchronousReplication.StepInput {
         let streams = cluster.members.compactMap { member -> StandbyStream? in
             guard let report = reports[member.name], report.isStreaming, let position = report.position,
                 cluster.upstreamReplica(of: member.name, under: leader) == nil
@@ -224,10 +230,9 @@ extension LiveCluster {
         let status = SynchronousStatus(
             standbyNames: "", synchronousCommitLevel: "on", endOfWAL: reports[leader]?.position ?? .zero,
             streams: streams)
-        return SynchronousReplication.selectStandbys(
-            .init(
-                me: leader, site: cluster.member(leader)?.site, settings: settings, members: cluster.members,
-                sync: cluster.sync, status: status))
+        return .init(
+            me: leader, site: cluster.member(leader)?.site, settings: settings, members: cluster.members,
+            sync: cluster.sync, status: status)
     }
 
     // MARK: DCS outage

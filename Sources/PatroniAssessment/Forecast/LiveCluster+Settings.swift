@@ -34,7 +34,8 @@ extension LiveCluster {
         if !settings.isSynchronous { return copy }
         let standbys = copy.synchronousStandbys(of: leader)
         let isQuorum = settings.synchronousMode == .quorum
-        let spare = isQuorum ? standbys.count - min(settings.synchronousNodeCount, standbys.count) : 0
+        let required = copy.synchronousReplicationInput(of: leader).requiredConfirmations(of: standbys)
+        let spare = isQuorum ? max(0, standbys.count - required) : 0
         copy.cluster.sync = SyncState(leader: leader, quorum: spare, standbys: standbys, version: KeyVersion(0))
         return copy
     }

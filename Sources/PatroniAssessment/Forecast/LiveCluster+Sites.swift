@@ -45,15 +45,11 @@ extension LiveCluster {
     func forecastLoss(of site: Site) -> Forecast {
         let lost = cluster.members.filter { $0.site == site }.map(\.name)
         let losesLeader = leader.map(lost.contains) ?? false
-        var damaged = self
-        for name in lost where name != leader { damaged.reports[name] = nil }
-
         var forecast: Forecast
         if let problem = dcsVoters.quorumProblem(without: site) {
             forecast = forecastQuorumLoss(.siteFailure(site), problem, losing: lost)
-        } else if losesLeader, let leader {
-            forecast = damaged.forecast(.hostFailure(leader))
-            forecast.ineligibleMembers.removeAll { lost.contains($0.name) }
+        } else if losesLeader {
+            forecast = forecastLoss(ofMembers: lost, .siteFailure(site))
         } else {
             forecast = forecastReplicaLoss(.siteFailure(site), lost)
             let remaining = dcsVoters.count { $0.isHealthy && $0.site != site && $0.name != leader?.text }
@@ -72,6 +68,17 @@ extension LiveCluster {
                 "Commits would block, because synchronous_mode_strict is on and no eligible standby would remain")
         }
         forecast.remarks += siteAssumptions
+        return forecast
+    }
+
+    /// Predicts the simultaneous failure of several members.
+    func forecastLoss(ofMembers lost: [MemberName], _ event: WhatIf) -> Forecast {
+        guard let leader, lost.contains(leader) else { return forecastReplicaLoss(event, lost) }
+        var damaged = ignoringSharedNodes
+        for name in lost where name != leader { damaged.reports[name] = nil }
+        var forecast = damaged.forecast(.hostFailure(leader))
+        forecast.event = event
+        forecast.ineligibleMembers.removeAll { lost.contains($0.name) }
         return forecast
     }
 

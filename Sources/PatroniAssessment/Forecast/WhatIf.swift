@@ -3,7 +3,7 @@
 import PatroniClusterModel
 
 package enum WhatIf: Sendable, Hashable {
-    /// The member's host fails, including its agent and PostgreSQL.
+    /// The member's host fails, including its agent, PostgreSQL and the other members on its Kubernetes node.
     case hostFailure(MemberName)
     /// The member keeps running but can reach neither the DCS nor the other members.
     case networkPartition(MemberName)

@@ -81,6 +81,7 @@ extension Member {
         slotsWithoutPosition = object["invalidated_slots"]?.array?.compactMap(\.string)
         instance = object["instance"].flatMap(AgentInstance.init(json:))
         conflictingInstance = object["contender"].flatMap(AgentInstance.init(json:))
+        pod = object[MemberPod.fieldName]?.object.map { MemberPod($0) }
     }
 
     private mutating func readLegacyURL(_ text: String) {

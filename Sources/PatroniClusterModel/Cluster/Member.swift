@@ -47,6 +47,8 @@ package struct Member: Sendable, Hashable, Codable {
     /// The permanent logical slots that have existed, but that this primary does not list in `/status` because no replica
     /// can copy them: invalidated, lost and failover slots. Nil if there are none.
     package var slotsWithoutPosition: [String]?
+    /// Nil unless the DCS is Kubernetes. The member does not publish this field.
+    package var pod: MemberPod?
 
     private enum CodingKeys: String, CodingKey {
         case name, connectionURL, apiURL, state, role, patroniVersion = "version", proxyURL,
@@ -55,7 +57,7 @@ package struct Member: Sendable, Hashable, Codable {
         case site, scheduledRestart, isPaused, fencingMechanisms = "guards", sealedFailoverStatus = "sealing", instance,
             conflictingInstance =
             "contender", upgradeProtocolVersion = "upgradeProtocol"
-        case rebuild, slotsWithoutPosition = "invalidatedSlots"
+        case rebuild, slotsWithoutPosition = "invalidatedSlots", pod
     }
 
     package init(name: MemberName) { self.name = name }

@@ -90,7 +90,9 @@ struct DrillCommand: ControlCommand {
     private func forecastDrill(_ scope: String, _ session: ControlSession) async throws(ControlError) -> (
         Forecast, LiveCluster
     ) {
+        // A drill affects only the leader, not its node.
         let live = try await session.fetchLiveCluster(scope: scope, group: session.resolveCitusGroup(group))
+            .ignoringSharedNodes
         let readiness = FailureReadiness(live, allowed.budget, includesSites: false)
         guard readiness.verdict == .ready, let leader = live.leader else {
             for line in readiness.lines { session.terminal.printError(line) }

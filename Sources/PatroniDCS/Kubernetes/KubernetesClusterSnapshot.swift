@@ -57,8 +57,10 @@ struct KubernetesClusterSnapshot: Sendable {
                 value: sync.annotations["successors"] ?? "{}", version: sync.version)
         }
         // A pod is not a member until its agent has published a status.
-        for pod in pods where pod.annotations["status"] != nil {
-            copy(pod, "status", as: ClusterKey.member(MemberName(pod.name)))
+        for pod in pods {
+            keys[ClusterKey.member(MemberName(pod.name))] = pod.memberKeyValue.map {
+                StoredKey(value: $0, version: pod.version)
+            }
         }
         return keys
     }

@@ -24,6 +24,8 @@ struct KubernetesObject: Sendable, Hashable {
     var nodeName: String?
     /// The reason why the pod might be dead. Set for pods only.
     var disruption: PodDisruption?
+    /// Unlike ``disruption``, this is also set for a pod that is being deleted.
+    var isNodeUnready = false
     /// The names of the annotations that each field manager last wrote, from `managedFields`.
     var annotationsByManager: [String: Set<String>] = [:]
 
@@ -44,6 +46,7 @@ struct KubernetesObject: Sendable, Hashable {
         hostname = json["spec"]?["hostname"]?.string
         nodeName = json["spec"]?["nodeName"]?.string
         disruption = PodDisruption(json)
+        isNodeUnready = PodDisruption.isNodeUnready(json["status"])
         for entry in metadata["managedFields"]?.array ?? [] {
             guard let manager = entry["manager"]?.string,
                 let fields = entry["fieldsV1"]?["f:metadata"]?["f:annotations"]?.object
@@ -54,6 +57,16 @@ struct KubernetesObject: Sendable, Hashable {
         if let lease = json["spec"], json["kind"]?.string == "Lease" || lease["leaseDurationSeconds"] != nil {
             annotations.merge(LeaseSpec(lease).annotations) { $1 }
         }
+    }
+
+    /// A pod's `status` annotation with the addition of ``MemberPod``, or nil if its agent has published no status.
+    var memberKeyValue: String? {
+        guard let text = annotations["status"] else { return nil }
+        guard nodeName != nil || disruption != nil, var fields = (try? JSON.parse(text))?.object else { return text }
+        let grace: Duration? = if case .deleted(let grace, _) = disruption { grace } else { nil }
+        fields[MemberPod.fieldName] =
+            MemberPod(node: nodeName, isNodeUnready: isNodeUnready, terminationGrace: grace).json
+        return fields.text()
     }
 
     /// Returns whether this object's resource version is numerically lower than `other`. Kubernetes documents versions

@@ -20,9 +20,7 @@ enum PodDisruption: Sendable, Hashable {
         } else if let time = pod["metadata"]?["deletionTimestamp"], time.string != nil {
             let grace = pod["metadata"]?["deletionGracePeriodSeconds"]?.int ?? 30
             self = .deleted(grace: .seconds(min(max(0, grace), 86400)), end: time.wallTime)
-        } else if status?["reason"]?.string == "NodeLost" || status?["phase"]?.string == "Unknown"
-            || Self.isMarkedUnreadyByNodeController(status)
-        {
+        } else if Self.isNodeUnready(status) {
             self = .lostNode
         } else {
             return nil
@@ -31,7 +29,8 @@ enum PodDisruption: Sendable, Hashable {
 
     /// Returns whether the node controller marked the pod as not ready because its kubelet is unresponsive. The
     /// condition's `reason` shows this: only a kubelet sets a container-related reason.
-    private static func isMarkedUnreadyByNodeController(_ status: JSON?) -> Bool {
+    static func isNodeUnready(_ status: JSON?) -> Bool {
+        if status?["reason"]?.string == "NodeLost" || status?["phase"]?.string == "Unknown" { return true }
         guard let ready = status?["conditions"]?.array?.first(where: { $0["type"]?.string == "Ready" }) else {
             return false
         }
@@ -67,7 +66,9 @@ struct PodLivenessTracker: Sendable {
     mutating func observe(_ pods: some Sequence<KubernetesObject>, at now: Moment) {
         var seen: [String: LastUpdate] = [:]
         for pod in pods {
-            guard let doubt = pod.disruption else { continue }
+            guard var doubt = pod.disruption else { continue }
+            // The eviction from a lost node must not make an expired member reappear.
+            if case .deleted = doubt, pod.isNodeUnready { doubt = .lostNode }
             let words = [pod.annotations["status"], pod.annotations[Self.heartbeatAnnotation]]
             let last = lastUpdates[pod.name]
             let since = last?.annotationValues == words && last?.disruption == doubt ? last?.unchangedSince : nil

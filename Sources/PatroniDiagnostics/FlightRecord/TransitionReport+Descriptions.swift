@@ -278,6 +278,7 @@ extension Action {
         switch self {
         case .releaseLeaderLock: "release the leader lock"
         case .clearFailoverRequest: "remove the failover or switchover request"
+        case .requestSwitchover(let candidate): "request a switchover to \(candidate)"
         case .createInitializeKey: "acquire the initialize key"
         case .writeInitializeKey: "write the system identifier to the initialize key"
         case .clearSyncKey: "clear /sync"
@@ -298,6 +299,7 @@ extension Action {
         case .acquireLeaderLock: "acquired the leader lock"
         case .releaseLeaderLock: "released the leader lock"
         case .clearFailoverRequest: "removed the failover or switchover request"
+        case .requestSwitchover(let candidate): "requested a switchover to \(candidate)"
         case .createInitializeKey: "acquired the initialize key to bootstrap the cluster"
         case .writeInitializeKey: "wrote the system identifier to the initialize key"
         case .clearSyncKey: "cleared /sync"

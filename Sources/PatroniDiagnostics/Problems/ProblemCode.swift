@@ -22,6 +22,7 @@ package enum ProblemCode: String, Sendable, CaseIterable {
     case memberUnreachable = "member-unreachable"
     case memberMissing = "member-missing"
     case memberWithoutDCS = "member-without-dcs"
+    case nodeNotReady = "node-not-ready"
     case replicaDown = "replica-down"
     case replicaStarting = "replica-starting"
     case replicaRebuilding = "replica-rebuilding"
@@ -47,6 +48,7 @@ package enum ProblemCode: String, Sendable, CaseIterable {
     case slotUnusable = "slot-unusable"
     case invalidConfigurationFile = "invalid-configuration-file"
     case invalidParameter = "invalid-parameter"
+    case collationMismatch = "collation-mismatch"
     case processSuspended = "process-suspended"
     case sessionsBlocked = "sessions-blocked"
     case serverError = "server-error"
@@ -109,6 +111,7 @@ extension ProblemCode {
         case .memberUnreachable: Entry(.warning, "A replica's agent does not respond.", "node-maintenance.md")
         case .memberMissing: Entry(.warning, "A member is not registered in the DCS.", "node-maintenance.md")
         case .memberWithoutDCS: Entry(.warning, "A replica or this host cannot reach the DCS.", Self.availability)
+        case .nodeNotReady: Entry(.warning, "A member's Kubernetes node is not ready.", "kubernetes-operations.md")
         case .replicaDown: Entry(.warning, "PostgreSQL is not running on a replica.", Self.startup)
         case .replicaStarting: Entry(.warning, "A replica is starting, stopping or being rewound.", Self.startup)
         case .replicaRebuilding: Entry(.warning, "A replica is being created or rebuilt.", "rebuilding.md")
@@ -134,6 +137,8 @@ extension ProblemCode {
         case .slotUnusable: Entry(.warning, "A slot is missing or unusable.", "operations.md#replication-slots")
         case .invalidParameter: Entry(.warning, "A configured value is ignored or adjusted.", "changing-settings.md")
         case .invalidConfigurationFile: Entry(.warning, "A configuration file is invalid.", "changing-settings.md")
+        case .collationMismatch:
+            Entry(.warning, "The system's sort order might have changed.", "problems.md#collations")
         case .processSuspended: Entry(.warning, "A server process is stopped by a signal.", "problems.md#checks")
         case .sessionsBlocked: Entry(.warning, "A long transaction blocks sessions.", "problems.md#checks")
         case .serverError: Entry(.warning, "The log has an error about files or resources.", "problems.md#checks")

@@ -170,6 +170,8 @@ extension Reason {
         case .peerIsAhead(let peer): .behindOtherMember(peer, situation.lag(behind: peer))
         case .peerHasPriority(let peer, let theirs, let ours):
             .lowerPriority(than: peer, theirs: theirs, ours: ours)
+        case .peerIsInUnaffectedPod(let peer):
+            .other("leaves the election to \(peer), because its own pod is terminating or its node is not ready")
         case .peerHasLessToReplay(let peer): .other("has more WAL to replay than \(peer)")
         case .confirmingFormerLeaderIsDown(let leader):
             .other("is waiting for retry_timeout to confirm that PostgreSQL on \(leader) is down")

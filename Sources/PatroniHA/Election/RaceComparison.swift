@@ -102,6 +102,19 @@ enum RaceComparison {
             .map { .endCycle(.peerIsAhead($0.name), again: .seconds(1)) }
         },
         Rule(
+            "peer-is-in-unaffected-pod",
+            """
+            If this member's pod is terminating or its Kubernetes node is not ready, the member waits up to loop_wait \
+            for an unaffected member with the same LSN to win the election.
+            """
+        ) { situation in
+            guard situation.isPodDisrupted(situation.me),
+                situation.hasLeaderLockBeenFree(forLessThan: situation.settings.loopWait), situation.isLeaderLockFree
+            else { return nil }
+            return equallyAdvancedPeers(situation).first { situation.cluster?.member($0.name)?.isPodDisrupted == false }
+                .map { .endCycle(.peerIsInUnaffectedPod($0.name), again: .milliseconds(200)) }
+        },
+        Rule(
             "peer-is-in-preferred-site",
             """
             If another member has the same LSN and is in a preferred site, this member waits up to loop_wait for that \
@@ -220,12 +233,14 @@ enum RaceComparison {
         }
     }
 
-    /// Returns the competitors that have this member's LSN, except for the former leader.
+    /// Returns the competitors that have this member's LSN, except for the former leader. A member in an unaffected pod
+    /// never yields to one in a disrupted pod.
     private static func equallyAdvancedPeers(_ situation: Situation) -> [PeerStatus] {
         let former = situation.usesSynchronousReplication ? situation.cluster?.sync.leader : lastLeader(situation)
         return competingPeers(situation).filter { peer in
             peer.name != former && canJoinRace(peer, situation) && peer.response?.position == situation.ownLSN
                 && failoverPriority(of: peer, in: situation) > 0
+                && (!situation.isPodDisrupted(peer.name) || situation.isPodDisrupted(situation.me))
                 && (!usesQuorum(situation) || isQuorumVoter(peer, situation))
         }
     }

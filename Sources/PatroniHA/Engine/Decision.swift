@@ -58,6 +58,8 @@ package enum Action: Sendable, Hashable, Codable {
     case releaseLeaderLock
     /// Remove the operator's switchover or failover request from the DCS after it has been handled.
     case clearFailoverRequest
+    /// Write a request for a switchover from this leader to the DCS, as an operator would.
+    case requestSwitchover(to: MemberName)
     case createInitializeKey
     case writeInitializeKey(SystemIdentifier)
     /// Reset the keys that describe the timelines of another database, and then write the `initialize` key.
@@ -105,8 +107,9 @@ package enum Action: Sendable, Hashable, Codable {
             "assume", resumeReplay, disconnectUpstream = "leaveUpstream", sealAgainstLeader = "seal"
         case takeOverInSealedFailover = "takeOver", reclaimLockAfterDCSRestore = "reclaimLeaderKey",
             rewriteKeysAfterDCSRestore = "repairRestoredKeys", startJob = "begin", cancelJob, registerNewDatabase
-        case clearSyncKey, clearTimelineHistory
+        case clearSyncKey, clearTimelineHistory, requestSwitchover
     }
+    private enum RequestSwitchoverCodingKeys: String, CodingKey { case to }
 }
 
 /// A long-running operation. The HA loop keeps running in the meantime.

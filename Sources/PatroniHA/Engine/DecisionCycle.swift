@@ -25,6 +25,7 @@ package enum Rules {
         MissingDCSKeyRules.table,
         SwitchingOver.table,
         IsolatedLeaderRules.table,
+        DisruptedPodRules.table,
         UnreadablePlanRules.table,
         SealedFailover.table,
         StartingServerRules.table,
@@ -130,6 +131,7 @@ package struct DecisionCycle: Sendable, Hashable {
             if action == .renewLeaderLock { facts.lockRenewal = outcome } else { facts.lockAcquisition = outcome }
         case .dcsWriteOutcome(let action, let outcome):
             facts.performedActions.append(action)
+            if case .requestSwitchover = action { ruleState.recordSwitchoverRequest(at: observation.now) }
             if action == .createInitializeKey { facts.initializeKeyCreation = outcome }
             // Treat the lease as expired once a release of the leader lock was attempted, even if the release failed.
             if action == .releaseLeaderLock { observation.lease = .none }

@@ -117,6 +117,8 @@ extension Reason {
             "switchover: not taking over, because this member lacks \(lag.humanReadable) of the former leader's WAL"
         case .awaitingScheduledSwitchover(let time): "Awaiting switchover at \(time.iso8601Text)"
         case .preparingHandover(let request): "\(request.operationName): running a checkpoint before the shutdown"
+        case .leavingDisruptedPod(let candidate):
+            "requesting a switchover to \"\(candidate)\", because this pod is terminating or its node is not ready"
         case .demotingOnRequest(let request): "\(request.operationName): demoting myself"
         case .failoverRequestNamesOtherLeader(let request):
             "\(request.operationName): leader name does not match: \(request.leader?.text ?? "") != \(me)"

@@ -90,8 +90,7 @@ extension Reason {
         let notHealthiest = "following a different leader because i am not the healthiest node"
         return switch self {
         case .taggedNoFailover: "following a different leader because I am not allowed to promote"
-        case .watchdogUnusable(let why):
-            "\(notHealthiest): Watchdog device is not usable: \(why)"
+        case .watchdogUnusable(let why): "\(notHealthiest): Watchdog device is not usable: \(why)"
         case .releasedLockWatchdogUnusable(let why):
             "Not promoting self because watchdog could not be activated: \(why)"
         case .olderTimeline(let own, let recorded) where own == recorded:
@@ -106,12 +105,12 @@ extension Reason {
             """
         case .tooFarBehind(let lag):
             "\(notHealthiest): replication lag of \(lag) exceeds maximum_lag_on_failover"
-        case .primaryStillAlive(let peer):
-            "\(notHealthiest): Primary (\(peer)) is still alive"
-        case .peerIsAhead(let peer):
-            "\(notHealthiest): Wal position of \(peer) is ahead of my wal position"
+        case .primaryStillAlive(let peer): "\(notHealthiest): Primary (\(peer)) is still alive"
+        case .peerIsAhead(let peer): "\(notHealthiest): Wal position of \(peer) is ahead of my wal position"
         case .peerIsInPreferredSite(let peer, let site):
             "\(notHealthiest): \(peer) has the same LSN and is in the preferred site \(site)"
+        case .peerIsInUnaffectedPod(let peer):
+            "\(notHealthiest): \(peer) has the same LSN, and this pod is terminating or its node is not ready"
         case .peerHasLessToReplay(let peer): "\(notHealthiest): \(peer) has the same LSN and less WAL to replay"
         case .peerHasPriority(let peer, let theirs, let ours):
             """

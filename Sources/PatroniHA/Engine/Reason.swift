@@ -56,6 +56,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case peerHasPriority(MemberName, theirs: Int, ours: Int)
     case peerIsInPreferredSite(MemberName, Site)
     case peerHasLessToReplay(MemberName)
+    case peerIsInUnaffectedPod(MemberName)
     case notPromotingInMaintenanceMode
     case backingOffAfterFailedPromotion
     case healthiestInLeaderRace
@@ -204,6 +205,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case noHealthyCandidate(FailoverRequest, [MemberName: PromotionObstacle])
     case failoverRequestFulfilled
     case preparingHandover(FailoverRequest)
+    case leavingDisruptedPod(for: MemberName)
     /// This member is behind the last LSN of the leader that has stepped down for a switchover.
     case lacksWALInSwitchover(ByteCount)
 
@@ -290,7 +292,9 @@ package enum Reason: Sendable, Hashable, Codable {
             failoverRequestNeedsCandidate = "requestNeedsCandidate", failoverRequestStale = "requestStale"
         case noHealthyCandidate, failoverRequestFulfilled = "requestFulfilled", cycleStepLimitExceeded = "tooManySteps"
         case lacksWALInSwitchover, unconfirmedClone, preparingHandover, unfinishedRebuild
+        case peerIsInUnaffectedPod, leavingDisruptedPod
     }
+    private enum LeavingDisruptedPodCodingKeys: String, CodingKey { case `for` }
     private enum AgentConnectionRejectedCodingKeys: String, CodingKey { case leader, _1 }
     private enum FollowingCodingKeys: String, CodingKey { case leader }
     private enum NotStreamingCodingKeys: String, CodingKey { case leader, _1 }

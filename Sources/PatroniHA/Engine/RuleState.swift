@@ -69,6 +69,8 @@ package struct RuleState: Sendable, Hashable, Codable {
     package private(set) var recoveringAsLeaderSince: Moment?
     /// Since when every probe of a former leader that is not fenced has failed.
     package var formerLeaderUnreachableSince: Moment?
+    /// Since when this leader's pod has been disrupted while another pod is not. A switchover request restarts the period.
+    package private(set) var leadingInDisruptedPodSince: Moment?
     /// The database that the facts about the local WAL refer to.
     private var systemIdentifier: SystemIdentifier?
     private var wasPostgresRunning = false
@@ -86,7 +88,7 @@ package struct RuleState: Sendable, Hashable, Codable {
         case hasSeenPostmaster = "hasRun", mayHavePromotionRequestFromPreviousAgent = "mayInheritPromotion",
             hasLockWithoutProofOfElection = "isLockUnverified", hasHeldLease, wasPostgresRunning = "wasRunning",
             wasInMaintenanceMode = "wasPaused", isSwitchoverCancelled, recoveringAsLeaderSince, systemIdentifier,
-            formerLeaderUnreachableSince
+            formerLeaderUnreachableSince, leadingInDisruptedPodSince
     }
 
     package init() {}
@@ -106,6 +108,10 @@ extension RuleState {
         if case .cluster(let cluster) = observation.dcs {
             recordLeader(of: cluster, observation)
             updateLockVerification(in: cluster, observation)
+            let isDisrupted =
+                cluster.leaderName == observation.me && cluster.leaderMember?.isPodDisrupted == true
+                && !cluster.members.allSatisfy(\.isPodDisrupted)
+            leadingInDisruptedPodSince = isDisrupted ? leadingInDisruptedPodSince ?? observation.now : nil
         }
         // When maintenance mode ends, check again whether the WAL has diverged, even if nothing seems to have changed.
         // The agent does not track what the operator does in maintenance mode (HA-021, HA-175, HA-413).
@@ -378,5 +384,7 @@ extension RuleState {
     /// Records the role that this member has reported to the callbacks and the DCS.
     package mutating func recordRole(_ role: MemberRole) { self.role = role }
     /// Marks the bootstrap as over, whether or not it succeeded.
+    mutating func recordSwitchoverRequest(at now: Moment) { leadingInDisruptedPodSince = now }
+
     package mutating func endBootstrap() { bootstrap = .inactive }
 }

@@ -66,11 +66,14 @@ package enum FailsafeRefusal: Sendable, Hashable {
     case selfIsLeader
     /// This member has seen another leader, which might still be running.
     case otherLeader(MemberName)
+    /// Kubernetes has lost the requester's node or pod, and this member can take over.
+    case podIsLost
 
     package var text: String {
         switch self {
         case .selfIsLeader: "Running as a leader"
         case .otherLeader(let name): "another member (\(name)) might still be the leader"
+        case .podIsLost: "the leader's Kubernetes node is not ready, and this member can take over"
         }
     }
 }
@@ -150,6 +153,6 @@ extension Situation {
         {
             return last.name == me ? .selfIsLeader : .otherLeader(last.name)
         }
-        return nil
+        return canReplacePrimaryInLostPod(requester) ? .podIsLost : nil
     }
 }

@@ -103,7 +103,7 @@ struct QuorumGoal {
         members = picked
         let isQuorum = view.settings.synchronousMode == .quorum
         // During the transition back to priority mode, commits wait for all remaining standbys (HA-192).
-        requiredConfirmations = isQuorum ? view.settings.synchronousNodeCount : picked.count
+        requiredConfirmations = isQuorum ? view.requiredConfirmations(of: picked) : picked.count
         method = isQuorum && view.status.supportsQuorumCommit ? .any : .first
         namesWithoutStandby = .withoutStandby(view.settings, method)
     }

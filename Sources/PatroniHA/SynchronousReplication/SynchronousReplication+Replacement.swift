@@ -9,9 +9,11 @@ extension SynchronousReplication {
     mutating func replaceableStandbys(_ input: StepInput, stalled: Set<String>) -> Set<String> {
         let lost = stallDetector.unresponsive.subtracting(stalled)
         if lost.isEmpty { return [] }
-        let selected = Self.selectStandbys(input, stalled: stalled).map(\.lowercasedApplicationName)
+        let standbys = Self.selectStandbys(input, stalled: stalled)
+        let selected = standbys.map(\.lowercasedApplicationName)
+        let awaited = min(input.requiredConfirmations(of: standbys), selected.count)
+        guard selected.count(where: { !lost.contains($0) }) < awaited else { return [] }
         let required = min(input.settings.synchronousNodeCount, selected.count)
-        guard selected.count(where: { !lost.contains($0) }) < required else { return [] }
         let current = selected + namesCache.parse(input.status.standbyNames).names.map(\.lowercasedApplicationName)
         let lostLSN = selected.filter(lost.contains).compactMap(stallDetector.confirmedLSN).min() ?? .zero
         let others = Self.selectStandbys(input, stalled: stalled.union(lost)).map(\.lowercasedApplicationName)

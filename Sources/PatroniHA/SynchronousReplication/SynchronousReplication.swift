@@ -41,6 +41,16 @@ package struct SynchronousReplication: Sendable, Hashable {
         }
 
         var sitePolicy: CrossSitePolicy { CrossSitePolicy(settings.crossSiteMode, primarySite: site) }
+
+        func isOnPrimaryNode(_ member: Member) -> Bool { member.sharesNode(with: members.first { $0.name == me }) }
+
+        /// Returns how many of the quorum standbys must confirm a commit. Those on the primary's Kubernetes node would fail
+        /// together with the primary, so they are not enough if there is another one.
+        package func requiredConfirmations(of standbys: [MemberName]) -> Int {
+            let local = members.count { standbys.contains($0.name) && isOnPrimaryNode($0) }
+            let count = settings.synchronousNodeCount
+            return count > 0 && local < standbys.count ? max(count, local + 1) : count
+        }
     }
 
     package enum Step: Sendable, Hashable {

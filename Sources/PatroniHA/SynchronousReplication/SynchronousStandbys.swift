@@ -71,6 +71,7 @@ extension SynchronousReplication {
         var member: Member
         var syncState: String
         var position: LSN
+        var isOnPrimaryNode: Bool
     }
 
     /// Selects up to `synchronous_node_count` standbys, best first (HA-178 to HA-181). With quorum commit, all
@@ -93,15 +94,18 @@ extension SynchronousReplication {
             chosen.filter(\.isEligibleForPromotion), chosen.filter { !$0.isEligibleForPromotion }
         )
         let (desired, policy) = (input.settings.synchronousNodeCount, input.sitePolicy)
-        guard input.settings.synchronousMode == .quorum else {
-            return policy.ordered(promotable + others).prefix(desired).map(\.name)
+        func ordered(_ members: [Member]) -> [Member] {
+            policy.ordered(members.filter { !$0.isPodTerminating }) + members.filter(\.isPodTerminating)
         }
-        // Add standbys that are ineligible for promotion, accept no connections, or are not in a preferred site, only if
-        // they are needed to reach the required count. Such a standby could be the only one that has an acknowledged
-        // commit (HA-211).
-        let all = policy.ordered(promotable + reconnectingStandbys(input, except: chosen.map(\.name)) + others)
+        guard input.settings.synchronousMode == .quorum else {
+            return ordered(promotable + others).prefix(desired).map(\.name)
+        }
+        // Add standbys that are ineligible for promotion, accept no connections, are terminating, or are not in a preferred
+        // site, only if they are needed to reach the required count. Such a standby could be the only one that has an
+        // acknowledged commit (HA-211).
+        let all = ordered(promotable + reconnectingStandbys(input, except: chosen.map(\.name)) + others)
         func isAlwaysVoter(_ member: Member) -> Bool {
-            member.isRunning && member.isEligibleForPromotion && policy.prefers(member.site)
+            member.isRunning && member.isEligibleForPromotion && !member.isPodTerminating && policy.prefers(member.site)
         }
         let voters = all.filter(isAlwaysVoter)
         return (voters + all.filter { !isAlwaysVoter($0) }.prefix(max(0, desired - voters.count))).map(\.name)
@@ -146,7 +150,8 @@ extension SynchronousReplication {
             let own = streams.filter { $0.name.matches(member.name) }.map {
                 Candidate(
                     member: member, syncState: $0.syncState,
-                    position: $0.confirmedLSN(forSynchronousCommit: input.status.synchronousCommitLevel) ?? .zero)
+                    position: $0.confirmedLSN(forSynchronousCommit: input.status.synchronousCommitLevel) ?? .zero,
+                    isOnPrimaryNode: input.isOnPrimaryNode(member))
             }
             // Use only the member's best replication connection, because a dead connection can remain listed for a
             // while together with the new connection.
@@ -159,6 +164,7 @@ extension SynchronousReplication {
         if left.member.isRunning != right.member.isRunning { return left.member.isRunning }
         let (leftPriority, rightPriority) = (left.member.tags.syncPriority, right.member.tags.syncPriority)
         if leftPriority != rightPriority { return leftPriority > rightPriority }
+        if left.isOnPrimaryNode != right.isOnPrimaryNode { return right.isOnPrimaryNode }
         if left.syncState != right.syncState { return left.syncState > right.syncState }
         if left.position != right.position { return left.position > right.position }
         return left.member.name < right.member.name

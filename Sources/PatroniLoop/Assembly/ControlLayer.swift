@@ -6,6 +6,7 @@ struct ControlLayer {
     let startup: Startup
     let eventWatcher: EventWatcher
     let missingDataWarning: MissingDataWarning
+    let shutdownDelay: ShutdownDelay
     let failoverDrill: FailoverDrill
     let requestExecutor: RequestExecutor
     let scheduler: CycleScheduler
@@ -27,6 +28,9 @@ struct ControlLayer {
         missingDataWarning = MissingDataWarning(
             config: state.config, cluster: state.cluster, postgres: state.postgres, jobs: state.jobs,
             requests: state.requests, time: ports.time, log: ports.logger)
+        shutdownDelay = ShutdownDelay(
+            config: state.config, cluster: state.cluster, requests: state.requests, dcs: ports.dcs, time: ports.time,
+            log: ports.logger)
         failoverDrill = FailoverDrill(
             config: state.config, postgres: state.postgres, jobs: state.jobs, lease: state.lease,
             leaseKeeper: leadership.leaseKeeper, requests: state.requests, postgresObserver: services.postgresObserver,

@@ -80,6 +80,10 @@ final class ActionExecutor {
             let version = cluster.current?.failover?.version
             return .dcsWriteOutcome(
                 action, await dcs.writeFailover(nil, ifVersion: version, by: lease.dcsRequestDeadline()))
+        case .requestSwitchover(let candidate):
+            let request = FailoverRequest(leader: me, candidate: candidate)
+            return .dcsWriteOutcome(
+                action, await dcs.writeFailover(request, ifVersion: nil, by: lease.dcsRequestDeadline()))
         case .createInitializeKey:
             return .dcsWriteOutcome(action, await dcs.claimInitialize(by: lease.dcsRequestDeadline()))
         case .writeInitializeKey(let identifier):
@@ -126,7 +130,8 @@ final class ActionExecutor {
     private static func logLevel(for action: Action, because reason: Reason) -> Logger.Level? {
         switch action {
         case .removeInitializeKey: .critical
-        case .reclaimLockAfterDCSRestore, .sealAgainstLeader, .cancelJob, .registerNewDatabase: .warning
+        case .reclaimLockAfterDCSRestore, .sealAgainstLeader, .cancelJob, .registerNewDatabase, .requestSwitchover:
+            .warning
         case .disconnectUpstream, .releaseLeaderLock, .clearSyncKey, .clearTimelineHistory: .info
         case .clearFailoverRequest: reason == .failoverRequestFulfilled ? nil : .warning
         // Every demotion is a warning, so that log-based alerts detect it.

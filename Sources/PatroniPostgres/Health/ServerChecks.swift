@@ -31,7 +31,8 @@ struct ServerChecks: Sendable {
                     advice: "Correct it. Until then, a reload might have no effect, and a restart might fail."))
         }
         let gap = try await StreamedArchive.timelineGap(on: name, connection, by: deadline)
-        health.problems += [row.flatMap(archivingProblem), gap].compactMap(\.self)
+        let collation = try await CollationCheck.problem(on: name, connection, by: deadline)
+        health.problems += [row.flatMap(archivingProblem), gap, collation].compactMap(\.self)
         for slot in try await connection.query(Self.lostSlotsQuery, by: deadline).compactMap({ $0[0] }) {
             health.problems.append(
                 ClusterProblem(

@@ -42,6 +42,7 @@ extension FailsafeRefusal {
         switch self {
         case .selfIsLeader: "leadsItself"
         case .otherLeader(let name): "otherLeader(\(name))"
+        case .podIsLost: "podIsLost"
         }
     }
 }

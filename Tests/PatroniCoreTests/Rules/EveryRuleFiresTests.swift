@@ -19,7 +19,7 @@ enum EveryRule {
         + HoldingTheLockTests.rows + FollowingTests.rows + SealedFailoverTests.rows + SuccessorsTests.rows
         + DuplicateMemberTests.rows + RestoredDCSTests.rows + UpgradingTests.rows + SuspensionTests.rows
         + ClusterRestoreTests.rows + SiteTests.rows + PlannedHandoverTests.rows + UnfencedLeaderTests.rows
-        + OperationPlansTests.rows + RebootedLeaderTests.rows + ReplacedDataTests.rows
+        + OperationPlansTests.rows + RebootedLeaderTests.rows + ReplacedDataTests.rows + DisruptedPodTests.rows
 
     static let names: [String] = Rules.tables.flatMap { table in table.rules.map { "\(table.name)/\($0.name)" } }
 

@@ -203,6 +203,7 @@ struct ModelCluster {
         case .clearFailoverRequest: change { $0.failover = nil }
         case .writeInitializeKey(let identifier): store.initialize = .done(identifier)
         case .registerNewDatabase(let identifier): (store.initialize, store.history) = (.done(identifier), nil)
+        case .requestSwitchover(let candidate): change { $0.failover = .switchover(from: member.name, to: candidate) }
         case .clearSyncKey: store.sync = .none
         case .clearTimelineHistory: store.history = nil
         case .removeInitializeKey: store.initialize = .absent

@@ -20,6 +20,7 @@ struct QuorumWorld {
         var isRunning = true
         var isReachable = true
         var tags = Tags()
+        var pod: MemberPod?
     }
     struct LateWrite {
         var state: SyncState
@@ -82,6 +83,12 @@ struct QuorumWorld {
                 trace.append("  mode \(settings.synchronousMode)")
             }
         }
+    }
+
+    /// Moves a member to one of two Kubernetes nodes, and sometimes begins to delete its pod.
+    mutating func changePod() {
+        let pod = MemberPod(node: random.pick(["a", "b"]), terminationGrace: random.chance(30) ? .seconds(30) : nil)
+        nodes[random.pick(nodes.keys.sorted())]?.pod = pod
     }
 
     private mutating func write() {
@@ -148,7 +155,7 @@ struct QuorumWorld {
         nodes.sorted { $0.key < $1.key }.map { name, node in
             var member = name == leader ? Member.primary(name) : Member.replica(name)
             member.state = node.isRunning ? .running : .stopped
-            member.tags = node.tags
+            (member.tags, member.pod) = (node.tags, node.pod)
             return member
         }
     }

@@ -6,12 +6,13 @@ import Testing
 @testable import PatroniHA
 
 @Suite("Quorum commit, at random") struct RandomQuorumTests {
-    private func walk(_ seeds: ClosedRange<UInt64>, steps: Int, switchesModes: Bool) -> Int {
+    private func walk(_ seeds: ClosedRange<UInt64>, steps: Int, switchesModes: Bool, changesPods: Bool = false) -> Int {
         var failovers = 0
         for seed in seeds {
             var world = QuorumWorld(seed: seed)
             for _ in 0..<steps {
                 world.happen(switchesModes: switchesModes)
+                if changesPods, world.random.chance(10) { world.changePod() }
                 if world.random.chance(60) { world.act() }
                 if world.random.chance(3) { world.failOver() }
                 if let violation = world.violation() {
@@ -32,6 +33,11 @@ import Testing
     @Test(arguments: 0..<10)
     func `not even while the mode changes from quorum to priorities and back`(block: UInt64) {
         #expect(walk(1000 + block * 10...1009 + block * 10, steps: 150, switchesModes: true) > 0)
+    }
+
+    @Test(arguments: 0..<6)
+    func `no commit is lost while pods share nodes or terminate`(block: UInt64) {
+        #expect(walk(2000 + block * 10...2009 + block * 10, steps: 150, switchesModes: true, changesPods: true) > 0)
     }
 
     @Test func `when nothing breaks any more, everybody votes and as many as wanted are waited for`() {

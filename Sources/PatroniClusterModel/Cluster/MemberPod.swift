@@ -1,0 +1,43 @@
+// What Kubernetes reports about the pod of a member.
+
+import PatroniSupport
+
+/// The DCS client derives this value from the pod, so it also exists for members that run Patroni or an older release.
+package struct MemberPod: Sendable, Hashable, Codable {
+    package var node: String?
+    /// Whether the kubelet of the node is not reporting. Kubernetes evicts the pod after a few minutes in this state.
+    package var isNodeUnready: Bool
+    /// The termination grace period, if the pod is being deleted.
+    package var terminationGrace: Duration?
+
+    private enum CodingKeys: String, CodingKey { case node, isNodeUnready, terminationGrace }
+
+    /// The field that carries the value from the DCS client to the parser of the member key. It is never stored.
+    package static let fieldName = "pod"
+
+    package init(node: String?, isNodeUnready: Bool = false, terminationGrace: Duration? = nil) {
+        (self.node, self.isNodeUnready, self.terminationGrace) = (node, isNodeUnready, terminationGrace)
+    }
+
+    init(_ fields: JSONObject) {
+        self.init(
+            node: fields["node"]?.string, isNodeUnready: fields["node_unready"] == true,
+            terminationGrace: fields["grace"]?.int.map { .seconds($0) })
+    }
+
+    package var json: JSON {
+        [
+            "node": JSON(node), "node_unready": .bool(isNodeUnready),
+            "grace": terminationGrace.map { .int($0.wholeSeconds) } ?? .null,
+        ]
+    }
+}
+
+extension Member {
+    package var isPodTerminating: Bool { pod?.terminationGrace != nil }
+    /// Whether Kubernetes is removing the member's pod, or will do so unless its node recovers.
+    package var isPodDisrupted: Bool { isPodTerminating || pod?.isNodeUnready == true }
+
+    /// Whether both members are known to run on the same Kubernetes node.
+    package func sharesNode(with other: Member?) -> Bool { pod?.node != nil && pod?.node == other?.pod?.node }
+}
