@@ -27,6 +27,6 @@ spec:
           valueFrom:
             secretKeyRef:
               name: '{{ .Release.Name }}-db-role-guestbook'
-              key: uri
+              key: libpq-uri
         - name: PGCONNECT_TIMEOUT
           value: '3'
