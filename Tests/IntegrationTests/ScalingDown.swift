@@ -35,5 +35,42 @@ extension IntegrationTests {
                 #expect(try await staying.sql("TABLE t") == "1")
             }
         }
+
+        @Test func `the first member becomes the leader if all pods are deleted and only that one returns`()
+            async throws
+        {
+            var options = InKubernetes.Lock.configmaps.options
+            options.dynamic.append("synchronous_mode: quorum")
+            try await TestCluster.withTestAPI(options) { cluster, api in
+                let (first, last) = (cluster.members[0], cluster.members[2])
+                func waitForVoters() async throws {
+                    try await eventually("both replicas are voters") {
+                        try await api.annotation("quorum", of: "configmaps", "\(cluster.scope)-sync") == "1"
+                    }
+                }
+                try await waitForVoters()
+                if try await cluster.waitForLeader() !== last {
+                    try #require(try await last.control("switchover --force --candidate \(last.name)").succeeded)
+                    try await eventually("\(last.name) has been promoted") {
+                        try await last.sql("SELECT pg_is_in_recovery()") == "f"
+                    }
+                    try await waitForVoters()
+                }
+                try await last.sql("CREATE TABLE t AS SELECT 1")
+
+                let deletion: JSON = ["deletionTimestamp": "2100-01-01T00:00:00Z", "deletionGracePeriodSeconds": 120]
+                for member in cluster.members { try api.patch("pods", member.name, ["metadata": deletion]) }
+                // The first member gets its signal well before the leader.
+                async let firstExit: Void = first.stop()
+                async let secondExit: Void = cluster.members[1].stop()
+                try await Task.sleep(for: .seconds(3))
+                _ = try await (last.stop(), firstExit, secondExit)
+
+                try api.patch("pods", first.name, ["metadata": ["deletionTimestamp": .null]])
+                try first.start()
+                try await eventually("\(first.name) is the primary") { try await first.status(of: "/primary") == 200 }
+                #expect(try await first.sql("TABLE t") == "1")
+            }
+        }
     }
 }

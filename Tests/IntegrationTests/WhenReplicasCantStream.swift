@@ -75,7 +75,7 @@ extension IntegrationTests {
                 try await leader.sql("CHECKPOINT")
                 try standby.start()
                 try await eventually("the agent has diagnosed the stall", within: .seconds(90)) {
-                    await standby.agent?.log.contains("has already been removed") == true
+                    try await Shell.run("grep 'WARNING: .*has already been removed' \(standby.logFile)").succeeded
                 }
                 try await steadily("the data is kept", for: .seconds(5), every: .seconds(1)) {
                     try await Shell.run("test -e \(data)/kept").succeeded

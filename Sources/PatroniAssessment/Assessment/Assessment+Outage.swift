@@ -51,7 +51,9 @@ extension Assessment {
                 facts.cluster.sync.quorum > 0
                 ? "Start patroni on \(name), because it might have commits that the other members lack."
                 : "Start patroni on \(name) to restore the cluster without data loss."
-            return "The synchronous standby \(name) \(state). \(advice)"
+            let isRemovedPod = !hasKey && facts.cluster.members.contains { $0.pod != nil }
+            let scaling = isRemovedPod ? " If the cluster was scaled down, scale it up again." : ""
+            return "The synchronous standby \(name) \(state). \(advice)\(scaling)"
         }
     }
 

@@ -250,6 +250,7 @@ extension Assessment {
             return headline
         }
         if facts.responses[writer.name]?.isFailsafeActive == true {
+            let action = facts.dcsError == nil ? "Restore the connection between \(writer.name) and the DCS." : action
             return Headline(
                 .warning, "The DCS is unreachable. \(writer.name) is still accepting writes in failsafe mode.",
                 """

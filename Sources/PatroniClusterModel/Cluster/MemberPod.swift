@@ -41,3 +41,15 @@ extension Member {
     /// Whether both members are known to run on the same Kubernetes node.
     package func sharesNode(with other: Member?) -> Bool { pod?.node != nil && pod?.node == other?.pod?.node }
 }
+
+extension [Member] {
+    /// The member that stops last if all pods are terminating. A StatefulSet that is scaled down and updated at the same
+    /// time re-creates only its lowest ordinals.
+    package var lastToStop: MemberName? {
+        guard allSatisfy(\.isPodTerminating) else { return nil }
+        return filter(\.isEligibleForPromotion).map(\.name).min { ($0.text.count, $0) < ($1.text.count, $1) }
+    }
+
+    /// Whether the member's pod is terminating, and the cluster has to continue without it.
+    package func isLeaving(_ member: Member) -> Bool { member.isPodTerminating && member.name != lastToStop }
+}

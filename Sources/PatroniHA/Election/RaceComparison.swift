@@ -111,7 +111,8 @@ enum RaceComparison {
             guard situation.isPodDisrupted(situation.me),
                 situation.hasLeaderLockBeenFree(forLessThan: situation.settings.loopWait), situation.isLeaderLockFree
             else { return nil }
-            return equallyAdvancedPeers(situation).first { situation.cluster?.member($0.name)?.isPodDisrupted == false }
+            return equallyAdvancedPeers(situation)
+                .first { situation.cluster?.hasMember($0.name) == true && !situation.isPodDisrupted($0.name) }
                 .map { .endCycle(.peerIsInUnaffectedPod($0.name), again: .milliseconds(200)) }
         },
         Rule(

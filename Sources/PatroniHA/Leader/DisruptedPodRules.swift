@@ -47,7 +47,9 @@ enum DisruptedPodRules {
 }
 
 extension Situation {
-    func isPodDisrupted(_ name: MemberName) -> Bool { cluster?.member(name)?.isPodDisrupted == true }
+    func isPodDisrupted(_ name: MemberName) -> Bool {
+        cluster?.member(name)?.isPodDisrupted == true && cluster?.members.lastToStop != name
+    }
 
     /// Whether this replica can replace a primary in failsafe mode whose pod no longer counts as a member. That primary
     /// cannot read a switchover request, so only the end of failsafe mode makes it step down.

@@ -21,8 +21,9 @@ package struct PodDeparture: Sendable {
 
     /// Whether the members that stay could not take over yet, although one of them is eligible.
     package var isMemberStillNeeded: Bool {
-        if settings.isPaused || cluster.leaderMember?.isPodTerminating == false { return false }
-        let staying = cluster.members.filter { !$0.isPodTerminating }
+        if settings.isPaused || cluster.leaderMember.map(cluster.members.isLeaving) == false { return false }
+        if cluster.members.lastToStop == me.name, !cluster.isLeaderLockFree { return me.isRunning }
+        let staying = cluster.members.filter { !cluster.members.isLeaving($0) }
         let candidates = staying.filter(\.isEligibleForPromotion)
         let isLeader = cluster.leaderName == me.name
         guard settings.isSynchronous, !cluster.sync.isEmpty else {

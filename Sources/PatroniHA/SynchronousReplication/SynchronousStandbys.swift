@@ -95,7 +95,7 @@ extension SynchronousReplication {
         )
         let (desired, policy) = (input.settings.synchronousNodeCount, input.sitePolicy)
         func ordered(_ members: [Member]) -> [Member] {
-            policy.ordered(members.filter { !$0.isPodTerminating }) + members.filter(\.isPodTerminating)
+            policy.ordered(members.filter { !input.members.isLeaving($0) }) + members.filter(input.members.isLeaving)
         }
         guard input.settings.synchronousMode == .quorum else {
             return ordered(promotable + others).prefix(desired).map(\.name)
@@ -105,7 +105,8 @@ extension SynchronousReplication {
         // acknowledged commit (HA-211).
         let all = ordered(promotable + reconnectingStandbys(input, except: chosen.map(\.name)) + others)
         func isAlwaysVoter(_ member: Member) -> Bool {
-            member.isRunning && member.isEligibleForPromotion && !member.isPodTerminating && policy.prefers(member.site)
+            member.isRunning && member.isEligibleForPromotion && !input.members.isLeaving(member)
+                && policy.prefers(member.site)
         }
         let voters = all.filter(isAlwaysVoter)
         return (voters + all.filter { !isAlwaysVoter($0) }.prefix(max(0, desired - voters.count))).map(\.name)

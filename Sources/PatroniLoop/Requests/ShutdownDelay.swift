@@ -50,17 +50,21 @@ final class ShutdownDelay {
         var departure: PodDeparture?
         var deadline: Moment { start + (departure?.maximumDelay ?? Self.firstReadTimeout) }
         while time.now < deadline, !requests.isShuttingDown {
-            if let state = try? await dcs.readLatestCluster(by: min(deadline, time.now + Self.firstReadTimeout)) {
+            do throws(DCSError) {
+                let state = try await dcs.readLatestCluster(by: min(deadline, time.now + Self.firstReadTimeout))
                 let latest = PodDeparture(of: config.memberName, in: state, settings: config.settings)
                 guard latest?.isMemberStillNeeded == true else { return }
                 if exchange(&departure, with: latest) == nil {
-                    log.info("postponing the shutdown until a member whose pod is not terminating can take over")
+                    log.info("postponing the shutdown until a member that stays can take over")
                 }
+            } catch {
+                // An uninstallation also deletes the permissions.
+                if error.kind == .denied { return }
             }
             await time.sleep(until: time.now + .milliseconds(200))
         }
         if departure != nil {
-            log.warning("shutting down, although no member whose pod is not terminating can take over yet")
+            log.warning("shutting down, although no member that stays can take over yet")
         }
     }
 }

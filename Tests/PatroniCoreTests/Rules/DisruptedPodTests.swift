@@ -125,10 +125,20 @@ extension Cluster {
         #expect(needed == ["alpha", "beta"])
     }
 
-    @Test func `a drain, a rolling update and an uninstallation are not delayed`() {
+    @Test func `if all pods are terminating, the first member stops last`() {
+        func all(_ change: (inout Cluster) -> Void) -> [MemberName] {
+            waiting(terminating: "alpha", "beta", "gamma", change: change)
+        }
+        // beta has the shortest name, as the pod with the lowest ordinal has.
+        #expect(all { _ in } == ["alpha", "beta", "gamma"])
+        #expect(all { $0.sync = SyncState(leader: "alpha", standbys: ["beta"]) } == ["beta"])
+        #expect(all { ($0.sync, $0.leader) = (SyncState(leader: "alpha", standbys: ["beta"]), nil) } == [])
+        #expect(all { $0.leader = Leader(name: "beta") } == [])
+    }
+
+    @Test func `a drain and a rolling update are not delayed`() {
         #expect(waiting(terminating: "alpha") == [])
         #expect(waiting(terminating: "beta", "gamma") == [])
-        #expect(waiting(terminating: "alpha", "beta", "gamma") == [])
         #expect(waiting(.off, terminating: "alpha", "beta") == [])
     }
 }

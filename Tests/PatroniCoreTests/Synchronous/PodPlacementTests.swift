@@ -33,6 +33,7 @@ import Testing
     func `a terminating standby is used only if there is no other`(mode: SynchronousMode) {
         #expect(settled(mode, terminating: ["beta"]).cluster.sync.standbys == ["gamma"])
         #expect(settled(mode, terminating: ["beta", "gamma"]).cluster.sync.standbys.count == 1)
+        #expect(settled(mode, terminating: ["alpha", "beta", "gamma"]).cluster.sync.standbys == ["beta"])
     }
 
     @Test func `a frozen standby on the primary's node is dropped early`() {
@@ -70,6 +71,15 @@ import Testing
         #expect(Assessment(facts).headline.advice.hasPrefix("Wait for automatic failover. pg3"))
         facts.cluster.sync.quorum = 1
         #expect(Assessment(facts).headline(at: .noon).advice.hasSuffix("Bring pg1 or pg2 back online."))
+    }
+
+    @Test func `a cluster whose leader alone has lost the DCS is not ready`() {
+        var facts = Scene.healthy
+        for name in facts.responses.keys { facts.set(name, "failsafe_mode_is_active", true) }
+        var readiness = FailureReadiness(.healthy, FailureBudget())
+        readiness.apply(Assessment(facts), at: .noon)
+        #expect(readiness.verdict == .notReady)
+        #expect(readiness.currentProblem?.advice.hasPrefix("Restore the connection between pg1 and the DCS.") == true)
     }
 
     @Test func `a node that is not ready is a problem`() {
