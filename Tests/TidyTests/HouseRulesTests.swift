@@ -53,6 +53,18 @@ import Testing
         }
     }
 
+    @Test func `in the HA loop, only Sendable or synchronous closures have a capture list`() {
+        let safeCallees = ["Task {", "withDeadline(", "perform(for:", "update {", "update({", "alarm(at:"]
+        for file in SourceTree.sources where file.module == "PatroniLoop" {
+            for line in file.codeLines(where: { text in
+                text.contains("{ [") && text.contains(#/\{ \[.*\].* in\b/#)
+                    && !safeCallees.contains { text.contains($0) }
+            }) {
+                Issue.record("\(line)\n  This closure would leave the agent's actor; see Isolation.swift.")
+            }
+        }
+    }
+
     @Test(arguments: ForbiddenWord.all)
     func `dangerous words stand only where a reason is given`(_ rule: ForbiddenWord) {
         for file in SourceTree.sources where !rule.modules.contains(file.module) {

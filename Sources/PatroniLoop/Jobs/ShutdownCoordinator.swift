@@ -176,13 +176,14 @@ final class ShutdownCoordinator {
     private func beginFastShutdown(
         after observation: Observation, reportingTo result: StopResult, isolation: isolated any Actor = #isolation
     ) {
-        stopInBackground(reportingTo: result) { [self] () async throws(JobFailure) in
-            guard observation.isOrWasPrimary else { return try await postmaster.stop(.fast, by: nil) }
+        stopInBackground(reportingTo: result) { () async throws(JobFailure) in
+            guard observation.isOrWasPrimary else { return try await self.postmaster.stop(.fast, by: nil) }
             let supervision = observation.clusterForHandover.map {
-                handover.startTerminatingStalledSenders(in: $0, isolation: isolation)
+                self.handover.startTerminatingStalledSenders(in: $0, isolation: isolation)
             }
             defer { supervision?.cancel() }
-            try await postmaster.stopKeepingWALSenders(of: observation.clusterForHandover?.members.map(\.name) ?? [])
+            let members = observation.clusterForHandover?.members.map(\.name) ?? []
+            try await self.postmaster.stopKeepingWALSenders(of: members)
         }
     }
 
@@ -231,8 +232,9 @@ final class ShutdownCoordinator {
                     shutdown
                     """
                 )
-                stopInBackground(reportingTo: stopResult) { [self] () async throws(JobFailure) in
-                    try await postmaster.stop(.immediate, by: now + Timeouts.stopMarginBeforeLeaseExpiry - .seconds(1))
+                stopInBackground(reportingTo: stopResult) { () async throws(JobFailure) in
+                    let deadline = self.now + Timeouts.stopMarginBeforeLeaseExpiry - .seconds(1)
+                    try await self.postmaster.stop(.immediate, by: deadline)
                 }
             }
             await sleepEvenIfCancelled(for: .milliseconds(10))

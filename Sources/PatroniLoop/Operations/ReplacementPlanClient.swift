@@ -121,12 +121,13 @@ final class ReplacementPlanClient<Plan: ReplacementPlan> {
         func matches(_ stored: Plan, _ plan: Plan) -> Bool {
             stored.isSameAttempt(as: plan) && stored.step == plan.step
         }
+        let expected = current
         var wasSent = false
-        try await retryAsLeader { [current] state throws(JobFailure) -> Void? in
+        try await retryAsLeader { state throws(JobFailure) -> Void? in
             let stored = Plan.stored(in: state)
             // The write might have succeeded even though its response was lost.
             if wasSent, let stored, matches(stored, next) { return () }
-            guard let stored, matches(stored, current) else {
+            guard let stored, matches(stored, expected) else {
                 throw JobFailure("the \(Plan.key) plan in the DCS was changed by another member or an administrator")
             }
             wasSent = true

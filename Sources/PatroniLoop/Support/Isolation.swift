@@ -3,6 +3,9 @@
 // The components are not Sendable, so the compiler confines them to the actor that created them, and a call from one component to
 // another never suspends by itself. A method that starts a task, directly or indirectly, takes that actor as its `isolation`
 // parameter. The task captures the parameter (`_ = isolation`) and therefore runs on the same actor.
+//
+// An async closure with a capture list is the exception: Swift 6.3 runs it on the global executor, without a diagnostic, even if
+// its type is not Sendable. Such a closure must have no capture list. `HouseRulesTests` checks this.
 
 /// Wraps `work` in a Sendable closure that runs on the caller's actor. `work` must capture the caller's `isolation`
 /// parameter. Use the result to pass a component's method to `async let` or to a port.
