@@ -383,8 +383,7 @@ extension RuleState {
     }
     /// Records the role that this member has reported to the callbacks and the DCS.
     package mutating func recordRole(_ role: MemberRole) { self.role = role }
-    /// Marks the bootstrap as over, whether or not it succeeded.
     mutating func recordSwitchoverRequest(at now: Moment) { leadingInDisruptedPodSince = now }
-
+    /// Marks the bootstrap as over, whether or not it succeeded.
     package mutating func endBootstrap() { bootstrap = .inactive }
 }
