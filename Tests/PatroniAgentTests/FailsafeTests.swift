@@ -75,6 +75,22 @@ import Testing
         }
     }
 
+    @Test(arguments: [100, 400, 700])
+    func `a replica acquires the leader lock as soon as its promise expires`(phase: Int) async throws {
+        try await inFailsafeMode { rig, alpha, beta in
+            alpha.store.line = .silent
+            try await rig.eventually("the lock has expired") { try await rig.leader == nil }
+            rig.world.cutOff("beta")
+            await rig.time.sleep(until: rig.time.now + .milliseconds(phase))
+            _ = await beta.agent.handleFailsafe(FailsafeRequest(name: "alpha", connectionURL: nil, apiURL: nil))
+            let expiry = try #require(await beta.probe.lease.failsafePromise?.until)
+            await rig.time.sleep(until: expiry - .milliseconds(1))
+            #expect(try await rig.leader == nil)
+            await rig.time.sleep(until: expiry + .milliseconds(150))
+            #expect(try await rig.leader == "beta")
+        }
+    }
+
     @Test func `answers about the key that are lost are a silent store too`() async throws {
         try await inFailsafeMode { rig, alpha, _ in
             alpha.store.line = .losesLeaderAnswers

@@ -37,14 +37,18 @@ final class CycleScheduler {
     private var now: Moment { time.now }
 
     /// Waits for an event, or until `delay` has passed since the start of the last cycle. The wait is never longer than
-    /// `loop_wait`, and ends in time for a lock renewal or a scheduled restart.
+    /// `loop_wait`, and ends in time for a lock renewal, a scheduled restart or the expiry of a failsafe promise.
     func waitForNextCycle(lastStart: Moment, delay: Duration?, isolation: isolated any Actor = #isolation) async {
         if rateLimiter.isThrottled, !requests.isShuttingDown {
             await time.sleep(until: lastStart + CycleRateLimiter.throttledInterval)
         }
         let longest = min(settings.loopWait, lease.current.renewalInterval(ttl: settings.ttl) ?? settings.loopWait)
         let interval = min(delay ?? longest, requestExecutor.handleScheduledRestart() ?? longest, longest)
-        await waitPollingSyncStandbys(until: lastStart + interval)
+        var deadline = lastStart + interval
+        if let promise = lease.current.failsafePromise, promise.isValid(at: lastStart) {
+            deadline = min(deadline, promise.until)
+        }
+        await waitPollingSyncStandbys(until: deadline)
         if interval < .milliseconds(100) { rateLimiter.recordImmediateRerun() }
     }
 
