@@ -112,6 +112,30 @@ import Testing
         await a.close()
     }
 
+    @Test(.enabled(if: !KubernetesBench.isReal, "needs the test server"))
+    func `a replica removes the leader label from a lost pod, unless that pod has the lock`() async throws {
+        let bench = try await StoreBench(.configMaps)
+        let server = try #require(bench.kubernetes?.server)
+        let (replica, leader) = (try await bench.store("a", ttl: .seconds(1)), try await bench.store("b"))
+        _ = try await leader.readCluster(by: bench.soon())
+        #expect(await leader.acquireLeader(by: bench.soon()).isHeld)
+        #expect(await leader.publishMember(["state": "running", "role": "primary"], by: bench.soon()).isWritten)
+        try server.addPod("lost", address: "10.77.0.20", labels: ["role": "primary"])
+        try server.addPod("healthy", address: "10.77.0.21", labels: ["role": "primary"])
+        for name in ["b", "lost"] {
+            try server.patch("pods", name, ["status": ["conditions": [["type": "Ready", "status": "False"]]]])
+        }
+        try await eventually("the stale label is removed", within: .seconds(30)) { () -> Bool in
+            _ = try await replica.readCluster(by: bench.soon())
+            _ = await replica.publishMember(["state": "running", "role": "replica"], by: bench.soon())
+            return try server.label("role", ofPod: "lost") == nil
+        }
+        #expect(try server.label("role", ofPod: "b") == "primary")
+        #expect(try server.label("role", ofPod: "healthy") == "primary")
+        await replica.close()
+        await leader.close()
+    }
+
     @Test func `a watch that is refused comes back less and less often`() {
         let pauses = [0, 1, 5, 8, 10, 11, 500].map { KubernetesWatchState.backoff(failures: $0, jitter: 0) }
         #expect(pauses == [20, 40, 640, 5120, 20480, 30000, 30000].map { .milliseconds($0) })

@@ -18,10 +18,8 @@ extension KubernetesDCS {
         await ensureConfigurationService(by: deadline)
         let isLeader = lockHolder == member.text
         let labels = podLabels.desired(for: value, isLeader: isLeader)
-        if isLeader {
-            removeLeaderLabelFromOtherPods()
-            updateEndpointSlicesIfNeeded()
-        }
+        removeLeaderLabelFromOtherPods()
+        if isLeader { updateEndpointSlicesIfNeeded() }
         let sign = heartbeatIfDue()
         if sign.isEmpty, let pod = cached(.pods, member.text), labels.areApplied(in: pod.labels),
             let text = pod.annotations["status"], (try? JSON.parse(text)) == .object(value)
@@ -110,9 +108,14 @@ extension KubernetesDCS {
 
     /// Removes the leader label from other pods, so that the Service stops routing clients to a dead former leader. A
     /// pod is skipped if it has changed since it was cached, because the change shows that its agent is alive.
+    ///
+    /// Replicas do this too, because a leader that runs Patroni does not. Their view of the lock can be outdated, so they
+    /// change only pods that have expired as members.
     private func removeLeaderLabelFromOtherPods() {
+        guard let leader = lockHolder else { return }
         let stale = caches[.pods]?.objects.values.filter {
-            $0.name != member.text && names.belongsToCitusGroup($0)
+            $0.name != member.text && $0.name != leader && names.belongsToCitusGroup($0)
+                && (leader == member.text || podLiveness.hasExpired($0.name, at: time.now, ttl: timings.ttl))
                 && !podLabels.staleLeaderLabels(in: $0.labels).isEmpty
         }
         guard let stale, !stale.isEmpty, !isRemovingStaleLabels else { return }
@@ -120,7 +123,7 @@ extension KubernetesDCS {
         let deadline = time.now + .seconds(3)
         Task {
             defer { isRemovingStaleLabels = false }
-            for pod in stale.sorted(by: { $0.name < $1.name }) where lockHolder == member.text {
+            for pod in stale.sorted(by: { $0.name < $1.name }) where lockHolder == leader {
                 logger.info("removing the leader label from pod \"\(pod.name)\", which is no longer the leader")
                 let outcome = await patchPod(
                     pod.name, labels: podLabels.staleLeaderLabels(in: pod.labels), annotations: [],
