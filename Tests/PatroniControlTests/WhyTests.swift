@@ -76,6 +76,18 @@ import Testing
         #expect(report.text(zone: { _ in 0 }).hasPrefix("beta is now following gamma instead of alpha"))
     }
 
+    @Test func `the start of a replica is not a leader change`() {
+        let report = report([.init(member: "gamma", kind: page(story("gamma", nil, .following("beta"), 5)))])
+        #expect(report.json["last_leader_change"] == .null)
+    }
+
+    @Test func `the JSON report has the operation in progress`() {
+        var report = report([])
+        #expect(report.json["operation"] == .null)
+        report.operation = ClusterOperation(.rollingRestart, id: "1", driver: "patronictl", progress: "pg2")
+        #expect(report.json["operation"] == ["kind": "rolling_restart", "progress": "pg2"])
+    }
+
     @Test func `an earlier leader's story is not told as the present one's`() {
         let old = WhyReport.Response(member: "alpha", kind: page(story("alpha", .following("beta"), .leading, 90)))
         let unknown = report([old, .init(member: "beta", kind: .unreachable("no answer"))]).text(zone: { _ in 0 })

@@ -58,6 +58,7 @@ struct WhyCommand: ControlCommand {
             let assessment = Assessment(facts)
             (report.statusHeadline, report.problems) = (assessment.headline(at: session.now), assessment.problems)
             report.isBrief = !isVerbose
+            if case .known(let operation) = facts.cluster.operation { report.operation = operation }
         }
         report.isDCSUnreachable = facts.dcsError != nil
         session.show(report.text(zone: LocalTimeZone.offset), report.json, format)
@@ -119,6 +120,7 @@ struct WhyReport: Sendable {
     /// Whether the DCS is unreachable, so that the leader is unknown.
     var isDCSUnreachable = false
     var problems: [ClusterProblem] = []
+    var operation: ClusterOperation?
     /// Whether the text omits the steps of the last leader change.
     var isBrief = false
 
@@ -128,7 +130,8 @@ struct WhyReport: Sendable {
         // Use only reports about the current leader's promotion. A report about an earlier leader could otherwise
         // appear to be the latest if a member is unreachable or its clock is ahead.
         let all = responses.compactMap(\.lastLeaderChange).filter { leader == nil || $0.newLeader == leader }
-        return all.filter(\.didBecomeLeader).max { $0.ended < $1.ended } ?? all.max { $0.ended < $1.ended }
+        return all.filter(\.didBecomeLeader).max { $0.ended < $1.ended }
+            ?? all.filter { $0.stateBefore != nil }.max { $0.ended < $1.ended }
     }
 
     // MARK: Text output
@@ -239,6 +242,8 @@ struct WhyReport: Sendable {
             "leader": leader.map { .string($0.text) } ?? .null,
             "last_leader_change": lastLeaderChangeReport.map { .object($0.json) } ?? .null, "members": .array(members),
             "problems": .array(problems.map(\.json)),
+            "operation": operation.map { ["kind": .string($0.kind.rawValue), "progress": .string($0.progress)] }
+                ?? .null,
         ]
     }
 }
