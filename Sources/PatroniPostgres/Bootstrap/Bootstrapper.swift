@@ -163,7 +163,8 @@ struct Bootstrapper {
 
     func cloneObstacle(for plan: ClonePlan) async -> String? {
         guard let source = plan.source?.endpoint.map(ServerAddress.init) else { return nil }
-        guard let version = await instance.binaries.majorVersion(by: time.now + .seconds(10)) else {
+        // The clone needs the binaries too, so the last known version is no substitute.
+        guard let version = await instance.binaries.majorVersion(by: time.now + LocalInstance.versionTimeout) else {
             return "could not determine the version of the PostgreSQL binaries"
         }
         let server = instance.server(version: version * 10000)

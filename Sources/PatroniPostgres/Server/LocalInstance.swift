@@ -22,6 +22,8 @@ package final class LocalInstance {
     package private(set) var binaries: PostgresBinaries
     /// The version in the format of `server_version_num`, or nil if it has yet to be determined.
     private(set) var version: Int?
+    /// The limit for `postgres --version` before a clone. It allows for a saturated disk.
+    static let versionTimeout = Duration.seconds(120)
     /// Increases whenever the settings are replaced.
     private(set) var settingsRevision = 0
     /// Set while a restore is replacing the data directory, so that a missing directory is not taken for an empty one.
@@ -101,7 +103,7 @@ package final class LocalInstance {
     func readVersionFromBinaries() async throws(JobFailure) {
         let result: ProgramResult
         do throws(ProgramError) {
-            result = try await binaries.run(.postgres, ["--version"], english: true, by: time.now + .seconds(10))
+            result = try await binaries.run(.postgres, ["--version"], english: true, by: time.now + Self.versionTimeout)
         } catch { throw JobFailure("\(error). HINT: Check the setting \"postgresql.bin_dir\".") }
         guard let word = result.output.split(separator: " ").first(where: { $0.first?.isNumber == true }),
             let major = Int(word.prefix { $0.isNumber })
