@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 3cd7803f26da7e58
+# Rendered by scripts/render-charts from chart 8193d16828358c1c
 ---
 # Source: patroni/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1
@@ -383,6 +383,9 @@ metadata:
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
     helm.sh/chart: "patroni-3.4.0"
+  annotations:
+    # Kubernetes deletes the Endpoints together with the Service.
+    helm.sh/resource-policy: keep
 spec:
   clusterIP: None
 ---

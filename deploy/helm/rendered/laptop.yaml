@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 3cd7803f26da7e58
+# Rendered by scripts/render-charts from chart 8193d16828358c1c
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1

@@ -1,2 +1,2 @@
-# Rendered by scripts/render-charts from chart 3cd7803f26da7e58
+# Rendered by scripts/render-charts from chart 8193d16828358c1c
 # Refused: passwords.superuser is empty, and the chart cannot generate it without access to Kubernetes (helm template, Argo CD, --dry-run=client): each rendering would produce a new password, and the members could not authenticate. HINT: Either set existingSecret to the name of a Secret, or passwords.superuser to a password.

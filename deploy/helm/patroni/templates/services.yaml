@@ -68,6 +68,9 @@ kind: Service
 metadata:
   name: '{{ $scope }}-config'
   labels: {{- include "patroni.labels" . | nindent 4 }}
+  annotations:
+    # Kubernetes deletes the Endpoints together with the Service.
+    helm.sh/resource-policy: keep
 spec:
   clusterIP: None
 {{- end }}
