@@ -36,6 +36,25 @@ extension IntegrationTests {
             }
         }
 
+        @Test func `PostgreSQL stops within a short grace period, although the API server hangs`() async throws {
+            try await TestCluster.withTestAPI(InKubernetes.Lock.configmaps.options) { cluster, api in
+                _ = try await cluster.waitForLeader()
+                let replica = try #require(try await cluster.replicas().first)
+                try await replica.stop()
+                try api.patch("pods", replica.name, ["spec": ["nodeName": "n1", "terminationGracePeriodSeconds": 14]])
+                try replica.start()
+                try await eventually("the replica is running") { try await replica.status(of: "/replica") == 200 }
+
+                await api.freeze(node: 0)
+                async let exit: Void = replica.stop()
+                try await eventually("PostgreSQL has stopped before the kubelet's SIGKILL", within: .seconds(14)) {
+                    (try? await replica.sql("SELECT 1")) == nil
+                }
+                await api.thaw(node: 0)
+                try await exit
+            }
+        }
+
         @Test func `the first member becomes the leader if all pods are deleted and only that one returns`()
             async throws
         {

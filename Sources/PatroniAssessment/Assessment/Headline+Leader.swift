@@ -88,7 +88,7 @@ extension Assessment {
     /// Whether an election cannot be won, because the missing quorum standbys might have acknowledged commits.
     private var lacksVoters: Bool {
         let (sync, missing) = (facts.cluster.sync, unavailableSynchronousStandbys.count)
-        return missing > 0 && sync.standbys.count - missing <= sync.quorum
+        return missing > 0 && !sync.isElectionPossible(withVoters: sync.standbys.count - missing)
     }
 
     private func failoverAdvice(for leader: Member) -> String {

@@ -9,26 +9,37 @@ package struct MemberPod: Sendable, Hashable, Codable {
     package var isNodeUnready: Bool
     /// The termination grace period, if the pod is being deleted.
     package var terminationGrace: Duration?
+    /// `spec.terminationGracePeriodSeconds`. A deletion can specify another period.
+    package var configuredGrace: Duration?
 
-    private enum CodingKeys: String, CodingKey { case node, isNodeUnready, terminationGrace }
+    private enum CodingKeys: String, CodingKey { case node, isNodeUnready, terminationGrace, configuredGrace }
 
     /// The field that carries the value from the DCS client to the parser of the member key. It is never stored.
+    /// As a part of that key, a change of the pod is reported like any other change in the DCS.
     package static let fieldName = "pod"
 
-    package init(node: String?, isNodeUnready: Bool = false, terminationGrace: Duration? = nil) {
+    package init(
+        node: String?, isNodeUnready: Bool = false, terminationGrace: Duration? = nil, configuredGrace: Duration? = nil
+    ) {
         (self.node, self.isNodeUnready, self.terminationGrace) = (node, isNodeUnready, terminationGrace)
+        self.configuredGrace = configuredGrace
     }
 
     init(_ fields: JSONObject) {
         self.init(
             node: fields["node"]?.string, isNodeUnready: fields["node_unready"] == true,
-            terminationGrace: fields["grace"]?.int.map { .seconds($0) })
+            terminationGrace: fields["grace"]?.int.map { .seconds($0) },
+            configuredGrace: fields["configured_grace"]?.int.map { .seconds($0) })
     }
+
+    /// The time between the kubelet's SIGTERM and its SIGKILL. Kubernetes' default is 30 s.
+    package var expectedGrace: Duration { terminationGrace ?? configuredGrace ?? .seconds(30) }
 
     package var json: JSON {
         [
             "node": JSON(node), "node_unready": .bool(isNodeUnready),
             "grace": terminationGrace.map { .int($0.wholeSeconds) } ?? .null,
+            "configured_grace": configuredGrace.map { .int($0.wholeSeconds) } ?? .null,
         ]
     }
 }

@@ -29,6 +29,9 @@ package struct SyncState: Sendable, Hashable, Codable {
     package func contains(_ name: MemberName) -> Bool { leader?.matches(name) == true || hasStandby(name) }
     package func hasStandby(_ name: MemberName) -> Bool { standbys.contains { $0.matches(name) } }
 
+    /// Whether any `count` of the standbys include one that has every acknowledged commit.
+    package func isElectionPossible(withVoters count: Int) -> Bool { count > quorum }
+
     package var json: JSONObject {
         var out: JSONObject = [
             "leader": leader.map { .string($0.text) } ?? .null,

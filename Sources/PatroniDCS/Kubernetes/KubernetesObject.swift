@@ -22,6 +22,7 @@ struct KubernetesObject: Sendable, Hashable {
     var podIPs: [String] = []
     var hostname: String?
     var nodeName: String?
+    var configuredGrace: Duration?
     /// The reason why the pod might be dead. Set for pods only.
     var disruption: PodDisruption?
     /// Unlike ``disruption``, this is also set for a pod that is being deleted.
@@ -45,6 +46,7 @@ struct KubernetesObject: Sendable, Hashable {
         podIPs = (json["status"]?["podIPs"]?.array ?? []).compactMap { $0["ip"]?.string }
         hostname = json["spec"]?["hostname"]?.string
         nodeName = json["spec"]?["nodeName"]?.string
+        configuredGrace = json["spec"]?["terminationGracePeriodSeconds"]?.int.map { .seconds(min(max(0, $0), 86400)) }
         disruption = PodDisruption(json)
         isNodeUnready = PodDisruption.isNodeUnready(json["status"])
         for entry in metadata["managedFields"]?.array ?? [] {
@@ -65,7 +67,9 @@ struct KubernetesObject: Sendable, Hashable {
         guard nodeName != nil || disruption != nil, var fields = (try? JSON.parse(text))?.object else { return text }
         let grace: Duration? = if case .deleted(let grace, _) = disruption { grace } else { nil }
         fields[MemberPod.fieldName] =
-            MemberPod(node: nodeName, isNodeUnready: isNodeUnready, terminationGrace: grace).json
+            MemberPod(
+                node: nodeName, isNodeUnready: isNodeUnready, terminationGrace: grace, configuredGrace: configuredGrace
+            ).json
         return fields.text()
     }
 

@@ -108,11 +108,11 @@ enum RaceComparison {
             for an unaffected member with the same LSN to win the election.
             """
         ) { situation in
-            guard situation.isPodDisrupted(situation.me),
+            guard situation.avoidsPod(of: situation.me),
                 situation.hasLeaderLockBeenFree(forLessThan: situation.settings.loopWait), situation.isLeaderLockFree
             else { return nil }
             return equallyAdvancedPeers(situation)
-                .first { situation.cluster?.hasMember($0.name) == true && !situation.isPodDisrupted($0.name) }
+                .first { situation.cluster?.hasMember($0.name) == true && !situation.avoidsPod(of: $0.name) }
                 .map { .endCycle(.peerIsInUnaffectedPod($0.name), again: .milliseconds(200)) }
         },
         Rule(
@@ -241,7 +241,7 @@ enum RaceComparison {
         return competingPeers(situation).filter { peer in
             peer.name != former && canJoinRace(peer, situation) && peer.response?.position == situation.ownLSN
                 && failoverPriority(of: peer, in: situation) > 0
-                && (!situation.isPodDisrupted(peer.name) || situation.isPodDisrupted(situation.me))
+                && (!situation.avoidsPod(of: peer.name) || situation.avoidsPod(of: situation.me))
                 && (!usesQuorum(situation) || isQuorumVoter(peer, situation))
         }
     }

@@ -47,7 +47,8 @@ enum DisruptedPodRules {
 }
 
 extension Situation {
-    func isPodDisrupted(_ name: MemberName) -> Bool {
+    /// Whether an election prefers other members to this one because of the state of its pod.
+    func avoidsPod(of name: MemberName) -> Bool {
         cluster?.member(name)?.isPodDisrupted == true && cluster?.members.lastToStop != name
     }
 

@@ -36,6 +36,7 @@ package struct PodDeparture: Sendable {
             return false
         }
         let voters = staying.filter { $0.isRunning && cluster.sync.hasStandby($0.name) }
-        return voters.count <= cluster.sync.quorum || !voters.contains(where: \.isEligibleForPromotion)
+        return !cluster.sync.isElectionPossible(withVoters: voters.count)
+            || !voters.contains(where: \.isEligibleForPromotion)
     }
 }

@@ -8,9 +8,6 @@ import PatroniPorts
 import PatroniSupport
 
 final class ShutdownDelay {
-    /// The wait for the API server, before the pod's grace period is known. It is half of Kubernetes' default for that period.
-    private static let firstReadTimeout = Duration.seconds(15)
-
     private var isWaiting = false
 
     private let config: ActiveConfiguration
@@ -34,37 +31,38 @@ final class ShutdownDelay {
 
     /// The HA loop keeps running during the wait. A second request ends the wait.
     func requestShutdown(isolation: isolated any Actor = #isolation) {
-        guard cluster.current?.member(config.memberName)?.pod != nil, !exchange(&isWaiting, with: true) else {
+        guard let pod = cluster.current?.member(config.memberName)?.pod, !exchange(&isWaiting, with: true) else {
             return requests.requestShutdown()
         }
         Task {
             _ = isolation
-            await waitWhileNeeded()
+            await waitWhileNeeded(in: pod)
             if !requests.isShuttingDown { requests.requestShutdown() }
         }
     }
 
-    /// The watch can lag behind the kubelet's signal, so only a read from the API server can end the wait early.
-    private func waitWhileNeeded() async {
+    private func waitWhileNeeded(in pod: MemberPod) async {
         let start = time.now
-        var departure: PodDeparture?
-        var deadline: Moment { start + (departure?.maximumDelay ?? Self.firstReadTimeout) }
-        while time.now < deadline, !requests.isShuttingDown {
+        // The watch can lag behind the kubelet's signal, so the first read bypasses it.
+        let timeout = min(config.settings.retryTimeout, pod.expectedGrace / 4)
+        guard let state = try? await dcs.readLatestCluster(by: start + timeout), let delay = maximumDelay(in: state)
+        else { return }
+        log.info("postponing the shutdown until a member that stays can take over")
+        while time.now < start + delay, !requests.isShuttingDown {
+            await time.sleep(until: time.now + .milliseconds(200))
             do throws(DCSError) {
-                let state = try await dcs.readLatestCluster(by: min(deadline, time.now + Self.firstReadTimeout))
-                let latest = PodDeparture(of: config.memberName, in: state, settings: config.settings)
-                guard latest?.isMemberStillNeeded == true else { return }
-                if exchange(&departure, with: latest) == nil {
-                    log.info("postponing the shutdown until a member that stays can take over")
-                }
+                if maximumDelay(in: try await dcs.readCluster(by: start + delay)) == nil { return }
             } catch {
                 // An uninstallation also deletes the permissions.
                 if error.kind == .denied { return }
             }
-            await time.sleep(until: time.now + .milliseconds(200))
         }
-        if departure != nil {
-            log.warning("shutting down, although no member that stays can take over yet")
-        }
+        log.warning("shutting down, although no member that stays can take over yet")
+    }
+
+    /// Returns nil if this member can stop now.
+    private func maximumDelay(in state: Cluster) -> Duration? {
+        PodDeparture(of: config.memberName, in: state, settings: config.settings)
+            .flatMap { $0.isMemberStillNeeded ? $0.maximumDelay : nil }
     }
 }
