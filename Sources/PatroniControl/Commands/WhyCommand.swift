@@ -59,6 +59,9 @@ struct WhyCommand: ControlCommand {
             (report.statusHeadline, report.problems) = (assessment.headline(at: session.now), assessment.problems)
             report.isBrief = !isVerbose
             if case .known(let operation) = facts.cluster.operation { report.operation = operation }
+            if self.group.number == nil, let group, facts.dcsError == nil {
+                report.include(try await session.assessCitusGroups(of: scope, except: group), ownGroup: group)
+            }
         }
         report.isDCSUnreachable = facts.dcsError != nil
         session.show(report.text(zone: LocalTimeZone.offset), report.json, format)

@@ -11,6 +11,9 @@ actor CitusNodeManager: CitusNodeTable {
     /// Opens a connection to the Citus database.
     typealias ConnectionFactory = @Sendable (_ deadline: Moment) async throws(SQLError) -> SQLConnection
 
+    /// Citus creates every distributed table on a new worker, and reports no progress.
+    private static let registrationTimeout = Duration.seconds(86_400)
+
     private let openConnection: ConnectionFactory
     private let time: any TimeSource
     private let log: Logger
@@ -118,7 +121,8 @@ actor CitusNodeManager: CitusNodeTable {
     private func apply(_ update: CitusUpdateQueue.Update) async throws(SQLError) -> Bool {
         // Allow the cooldown plus a margin. Citus terminates conflicting statements after the cooldown, so the wait for
         // their locks cannot last much longer.
-        let deadline = time.now + update.lockCooldown + .seconds(10)
+        let timeout = update.lockCooldown + .seconds(10)
+        let deadline = time.now + timeout
         let connection = try await ensureConnected(by: deadline)
         let isOpen = queue.transaction != nil
         let rows = try await connection.query(CitusNodeRow.query, by: deadline).compactMap(CitusNodeRow.init)
@@ -126,13 +130,21 @@ actor CitusNodeManager: CitusNodeTable {
             from: rows, to: update.desired, makesPrimaryUnreachable: update.makesPrimaryUnreachable,
             transactionHasMovedNode: isOpen)
         if changes.isEmpty, !isOpen { return false }
-        if !isOpen { try await connection.execute("BEGIN", by: deadline) }
+        // Only address changes must be atomic. In nontransactional sync mode, Citus adds no node in a transaction block.
+        let movesNode = changes.contains { if case .updateAddress = $0 { true } else { false } }
+        let usesTransaction = isOpen || movesNode
+        if usesTransaction, !isOpen { try await connection.execute("BEGIN", by: deadline) }
         for change in changes {
             let statement = change.statement(cooldown: update.lockCooldown)
-            _ = try await connection.query(statement.sql, statement.parameters, by: deadline)
+            var limit = time.now + timeout
+            if case .add(_, _, isPrimary: true) = change, !usesTransaction {
+                limit = time.now + Self.registrationTimeout
+            }
+            _ = try await connection.query(statement.sql, statement.parameters, by: limit)
         }
+        if !usesTransaction { return false }
         if update.keepsTransactionOpen { return true }
-        try await connection.execute("COMMIT", by: deadline)
+        try await connection.execute("COMMIT", by: time.now + timeout)
         return false
     }
 
