@@ -25,6 +25,10 @@ package struct LayeredConfiguration: Sendable {
     private var savedDynamicCopyText: String?
     /// When writing patroni.dynamic.json last failed. Nil after a successful write.
     package private(set) var dynamicCopyWriteFailedAt: Moment?
+    /// Whether patroni.dynamic.json was ignored at startup, because it was copied from the source of this standby cluster.
+    package private(set) var isDynamicCopyIgnored = false
+    /// Set if only the DCS can show whether this is a standby cluster. The value is an error message with a hint.
+    package private(set) var clusterRoleConflict: String?
 
     /// The initial dynamic configuration comes from the copy in the data directory, or otherwise from `bootstrap.dcs`
     /// (CFG-285, CFG-286).
@@ -49,8 +53,24 @@ package struct LayeredConfiguration: Sendable {
             if let alone { alone } else {
                 try EffectiveConfiguration(local: loaded.values, dynamic: [:], at: pathContext)
             }
-        let copy = findCopy(first.agent.postgres.dataDirectory)
+        let directory = first.agent.postgres.dataDirectory
+        var copy = findCopy(directory)
         savedDynamicCopyText = copy?.text()
+        // The saved copy normally takes precedence, because `bootstrap.dcs` still has the section after a promotion.
+        if let saved = copy, let source = Self.source(in: first.agent.bootstrap?.initialDynamicConfiguration),
+            source != Self.source(in: saved)
+        {
+            switch DataOrigin(of: directory, scope: first.agent.scope, name: first.agent.name) {
+            case .copy: (copy, isDynamicCopyIgnored) = (nil, true)
+            case .otherName where Self.source(in: saved) == nil:
+                clusterRoleConflict = """
+                    "bootstrap.dcs" defines a standby cluster, but "\(AgentFile.dynamicConfiguration.path(in: directory))" \
+                    comes from a member of a primary cluster with another name. HINT: To create a standby cluster from \
+                    this data, delete that file. To run a primary cluster, remove "standby_cluster" from "bootstrap.dcs".
+                    """
+            case .otherName, .thisMember: break
+            }
+        }
         dynamic = copy ?? first.agent.bootstrap?.initialDynamicConfiguration ?? [:]
         dynamicText = dynamic.text()
         effective = try EffectiveConfiguration(local: loaded.values, dynamic: dynamic, at: pathContext)
@@ -162,6 +182,10 @@ package struct LayeredConfiguration: Sendable {
     }
     /// Records that patroni.dynamic.json has to be written again, because the data directory was re-created.
     package mutating func invalidateSavedDynamicCopy() { savedDynamicCopyText = nil }
+
+    private static func source(in dynamic: JSONObject?) -> StandbyClusterSource? {
+        dynamic?["standby_cluster"]?.object.flatMap { StandbyClusterSource($0) }
+    }
 
     private static func readDynamicCopy(in directory: FilePath) -> JSONObject? {
         guard let text = try? FileReading.text(AgentFile.dynamicConfiguration.path(in: directory)),

@@ -79,7 +79,10 @@ final class StateFiles {
             !jobs.isRewritingDataDirectory
         else { return }
         saveDCSStateInBackground()
-        if cluster.current?.configuration != nil { await config.saveDynamicConfigurationFile() }
+        // The evidence that the file was copied disappears when PostgreSQL starts.
+        if cluster.current?.configuration != nil || config.layered.isDynamicCopyIgnored {
+            await config.saveDynamicConfigurationFile()
+        }
         if lease.current.hasHadOtherMembers == true, !isOtherMembersMarkerSaved {
             let error = await host.recordClusterHasHadOtherMembers(
                 in: config.local.postgres.dataDirectory, by: now + .seconds(1), time: time)

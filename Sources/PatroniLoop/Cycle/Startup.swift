@@ -2,6 +2,7 @@
 
 import Logging
 import PatroniClusterModel
+import PatroniConfiguration
 import PatroniDiagnostics
 import PatroniHA
 import PatroniPlatform
@@ -80,8 +81,10 @@ final class Startup {
         // Use a shorter DCS timeout if the previous agent process saved a lease. This leaves time for a failsafe check
         // before the lease expires.
         let timeout = savedLease.map { min(settings.retryTimeout, max(.seconds(1), ($0.until - now) / 3)) }
+        var roleConflict = config.layered.clusterRoleConflict
         do throws(DCSError) {
             let state = try await readClusterForFirstTime(by: now + (timeout ?? settings.retryTimeout))
+            if state.configuration != nil { roleConflict = nil }
             ruleState.recordRead(of: state, me: me)
             if let existing = state.member(me), await peers.isAlive(existing, by: now + .seconds(3)) {
                 // Mark the member key as contested. The agent that is already running reports the duplicate name and
@@ -96,6 +99,7 @@ final class Startup {
             await postgresObserver.refresh()
             if let savedLease { inheritLease(savedLease) }
         }
+        if let roleConflict { throw StartFailure(roleConflict) }
         return !requests.isShuttingDown
     }
 
