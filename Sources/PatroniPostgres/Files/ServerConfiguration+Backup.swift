@@ -53,6 +53,21 @@ extension ServerConfiguration {
         }
     }
 
+    /// Creates the files that a copy lacks if its source keeps them outside the data directory, as Debian does. This call blocks.
+    func createFilesMissingFromCopy(_ parameters: Parameters) throws(FileError) {
+        let (files, writer) = (server.files, ServerFileWriter(files: server.files))
+        let localAccess = """
+            # The copied data had no pg_hba.conf. To admit other hosts, set postgresql.pg_hba.
+            local all,replication all peer
+            host all,replication all samehost md5
+
+            """
+        for path in backedUpFiles(parameters) where path != files.baseConfigurationFile {
+            if ([path] + files.restoreSources(of: path)).contains(where: FileReading.exists) { continue }
+            _ = try writer.writeIfChanged(path, path == files.hbaFile ? localAccess : "\n")
+        }
+    }
+
     /// Appends the `bootstrap.pg_hba` rules to initdb's pg_hba.conf. Does nothing if `postgresql.pg_hba` is set or if
     /// `hba_file` specifies a different file (CFG-131).
     func appendHBARules(_ lines: [String], _ parameters: Parameters) async throws(FileError) {
@@ -72,6 +87,7 @@ extension ServerConfiguration {
     /// trigger file (HA-060, HA-073).
     func prepareRestoredDataDirectory(_ parameters: Parameters) async throws(FileError) {
         try await restoreFromBackups(parameters)
+        try await offPool { () throws(FileError) in try createFilesMissingFromCopy(parameters) }
         let trigger = ServerParameters.recoveryConfiguration(server)["promote_trigger_file"] ?? "promote"
         let path = server.files.dataDirectory.pushing(FilePath(trigger))
         try await offPool { () throws(FileError) in try DurableFile.remove(path) }

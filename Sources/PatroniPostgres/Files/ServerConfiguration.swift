@@ -112,6 +112,9 @@ package struct ServerConfiguration: Sendable {
             if isWritten { change.changedFiles.insert(file) }
         }
         try writer.createConfigurationDirectory()
+        if FileReading.exists(files.dataDirectory.appending("backup_label")) {
+            try createFilesMissingFromCopy(desired.parameters)
+        }
         if server.settings.customConfigurationFile == nil { try writer.ensureBaseConfiguration() }
         var effective = server
         if let upstream = desired.recovery?.upstream, upstream["password"] != nil {
