@@ -50,7 +50,7 @@ extension APIHandler {
         let backup = Metrics.text(await backups?.report(), of: rendered.snapshot)
         let virtualIP = Metrics.text(
             await VirtualIPReport.read(rendered.snapshot.virtualIP, time: time), of: rendered.snapshot)
-        let findings = await Metrics.text(problems: problems ?? [], volumes: health.volumes, of: rendered.snapshot)
+        let findings = await Metrics.text(problems: problems ?? [], health: health, of: rendered.snapshot)
         return .page(
             200, "text/plain",
             rendered.body(.metrics, at: time.now, writes: report) + maintenance + (backup + virtualIP + findings).utf8)
@@ -87,6 +87,13 @@ extension APIHandler {
             return .json(503, ["writes": "not_primary", "at": .string(time.wallTime.iso8601())])
         }
         return .json(report.outcome == .written ? 200 : 503, .object(report.json))
+    }
+
+    func sourcePage(_ request: ServerRequest) async -> ServerResponse {
+        guard let report = await backend.checkSource() else {
+            return .text(503, "this member is not running as a standby leader")
+        }
+        return .json(200, report.json)
     }
 
     func reachableLeaderPage(_ request: ServerRequest) async -> ServerResponse {

@@ -80,6 +80,8 @@ struct Route: Sendable {
         Route("GET", "setting", .authorizedClients, .asynchronous(APIHandler.explainSetting)),
         // This route is protected because it reveals the names of databases and tables.
         Route("GET", "lost", .authorizedClients, .asynchronous(APIHandler.lostTransactionsPage)),
+        // This route is protected because every request opens connections to the other site.
+        Route("GET", "source", .authorizedClients, .asynchronous(APIHandler.sourcePage)),
         Route("GET", "heartbeat", .anybody, .asynchronous(APIHandler.reachableLeaderPage)),
         Route("POST", "heartbeat", .requestsFromLeader, .asynchronous(APIHandler.handleHeartbeatRequest)),
         // Checks whether this member can be upgraded to a new major version of PostgreSQL.

@@ -14,6 +14,8 @@ package protocol APIBackend: Sendable {
     func probeWrite(_ kind: WriteProbeKind) async -> WriteReport?
     /// Runs the diagnostic checks of this node within two seconds.
     func checkHealth() async -> MemberHealth
+    /// Compares the local WAL with that of the standby cluster's source. Returns nil except on a running standby leader.
+    func checkSource() async -> SourceReport?
     /// Returns this member's recent flight record entries.
     func flightLog() async -> FlightLog
 

@@ -66,6 +66,7 @@ final class NotingBackend: APIBackend {
         note("citus \(notice.kind.rawValue) of \(notice.leader) in group \(notice.group)")
     }
 
+    func checkSource() async -> SourceReport? { nil }
     func checkHealth() async -> MemberHealth { notes.withLock { $0.health } }
 
     func readPostgresStatus() async -> ServerStatusQueryResult {

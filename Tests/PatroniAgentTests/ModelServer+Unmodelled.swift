@@ -27,6 +27,7 @@ extension ModelServer {
     func terminateSessionsBlockingReplay(by deadline: Moment) async {}
     func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamingFailure? { nil }
     func clone(_ plan: ClonePlan) async throws(JobFailure) { try await clone(from: plan.source) }
+    func cloneObstacle(from remote: StandbyClusterSource) async -> String? { nil }
     func cloneObstacle(for plan: ClonePlan) async -> String? { nil }
     func canCloneWithoutLeader() async -> Bool { false }
     func copySlots(

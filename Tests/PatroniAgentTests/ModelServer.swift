@@ -310,6 +310,7 @@ actor ModelServer: AllServerCapabilities {
     func isServerRunning(onLeader leader: Member, by deadline: Moment) async -> Bool { troubles.reachesOtherServers }
     func isReachable(_ member: Member, by deadline: Moment) async -> Bool { troubles.reachesOtherServers }
     func synchronousStatus(by deadline: Moment) async -> SynchronousStatus? { nil }
+    func checkSource() async -> SourceReport? { nil }
     func checkHealth(members: [MemberName]) async -> MemberHealth { MemberHealth() }
 
     func probeWrite(_ trial: WriteProbeKind, by deadline: Moment) async -> WriteReport? {

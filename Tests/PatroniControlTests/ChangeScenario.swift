@@ -32,6 +32,7 @@ struct ChangeScenario: Sendable, CustomTestStringConvertible {
     var requests: [String] = []
     /// Standard output without the tables, and with `TIME` in place of timestamps.
     var output = ""
+    var warning: String?
     var error: String?
     var leavesFailoverKey = false
 
@@ -55,7 +56,7 @@ struct ChangeScenario: Sendable, CustomTestStringConvertible {
         for server in servers { await server.stop(by: SystemClock().now + .seconds(2)) }
         #expect(apis.requests.withLock { $0 } == requests)
         #expect(run.output.replacing(#/\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(\.\d{5})? /#, with: "TIME ") == output)
-        #expect(run.complaints == error.map { "Error: \($0)\n" } ?? "")
+        #expect(run.complaints == (warning.map { "WARNING: \($0)\n" } ?? "") + (error.map { "Error: \($0)\n" } ?? ""))
         #expect(run.code == (error == nil ? 0 : 1))
         #expect(try await (cluster.failover != nil) == leavesFailoverKey)
         await cluster.remove()

@@ -9,6 +9,7 @@ import TestSupport
 import Testing
 
 private let far = "2033-05-18T03:33:20+02:00"
+private let unchecked = "Could not check the source, so a promotion might lose commits: member \"alpha\" "
 private let topology = "Current cluster topology\n"
 private let hasSchedule: JSONObject = ["scheduled_restart": ["schedule": .string(far)]]
 private let scheduledSwitchover = FailoverRequest(leader: "alpha", candidate: nil, scheduledAt: ScheduledTime(far))
@@ -186,7 +187,12 @@ private let scheduledSwitchover = FailoverRequest(leader: "alpha", candidate: ni
             command: "promote-cluster", typed: ["y"], members: ["alpha": ["role": "standby_leader"]],
             replies: [(503, "no DCS")], requests: [#"alpha PATCH /config {"standby_cluster":null}"#],
             output: topology + "Are you sure you want to promote batman cluster? [y/N]: ",
+            warning: unchecked + "responded with status 404 (not found).",
             error: "Failed to promote batman cluster: /config PATCH status code=503, (no DCS)"),
+        ChangeScenario(
+            command: "promote-cluster --force --no-data-loss", members: ["alpha": ["role": "standby_leader"]],
+            pages: ["alpha GET /source": [["state": "running"]]], output: topology,
+            error: "The cluster was not promoted. " + unchecked + "runs Patroni or an older release."),
     ])
     func `demote-cluster and promote-cluster`(scenario: ChangeScenario) async throws { try await scenario.check() }
 

@@ -56,6 +56,36 @@ import Testing
         #expect(member.parameters["primary_slot_name"] == server.name.slotName)
         let nobody = RecoveryConfiguration.following(nil as Endpoint?, server, useSlots: true, in: remote)
         #expect(nobody.parameters["restore_command"] == "fetch")
+        #expect(
+            nobody.parameters["recovery_min_apply_delay"] == "1h", "a standby leader starts like this without the DCS")
+    }
+
+    @Test func `a survey distinguishes the primary, a replica and another database`() async throws {
+        try await withReplicatingPair { primary, replica in
+            try await primary.value("ALTER SYSTEM SET default_transaction_read_only = on")
+            try await primary.value("SELECT pg_reload_conf()")
+            let address = ServerAddress(
+                host: "127.0.0.1,127.0.0.1", port: "\(replica.endpoint.port),\(primary.endpoint.port)")
+            func survey(expecting identifier: SystemIdentifier? = nil) async -> SourceSurvey {
+                await SourceSurvey.run(
+                    on: address, expecting: identifier, replica.server.settings, by: soon(), time: SystemClock())
+            }
+            func endsWithShutdown(_ host: SourceSurvey.Host) throws -> Bool {
+                try WALDirectory(primary.server.files.walDirectory, timelines: [Timeline(1)])
+                    .hasShutdownCheckpoint(endingAt: host.identity.lsn)
+            }
+            try await primary.value("CHECKPOINT")
+            let running = try #require(await survey().primary)
+            #expect(running.address == address.individualAddresses[1])
+            #expect(try !endsWithShutdown(running))
+            #expect(await survey(expecting: SystemIdentifier("7364973642378237452")).errors.count == 2)
+
+            try await replica.catchUp(with: primary)
+            try await primary.stop()
+            let stopped = await survey()
+            #expect(stopped.hosts.map(\.role) == [.replica] && stopped.errors.count == 1)
+            #expect(try endsWithShutdown(try #require(stopped.best)))
+        }
     }
 
     @Test func `every host has its own port in the passfile, or all the same`() {

@@ -81,7 +81,8 @@ private final class SilentHost: Sendable {
         #expect(address.host == "a,::1,c")
         let server = LocalServer.sample()
         let settings = RecoveryConfiguration.following(
-            remote: remote, server, useSlots: false, first: ServerAddress(host: "c", port: "5432"))
+            remote: remote, server, useSlots: false,
+            selected: SelectedSource(address: ServerAddress(host: "c", port: "5432"), isPrimary: true))
         #expect(settings.upstream?["host"] == "c,a,::1" && settings.upstream?["port"] == "5432,5432,5432")
         let plain = RecoveryConfiguration.following(remote: remote, server, useSlots: false)
         #expect(plain.upstream?["host"] == "a,::1,c" && plain.upstream?["port"] == "5432")

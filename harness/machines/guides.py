@@ -2,11 +2,9 @@
 import re
 import shutil
 
-from .checks import cluster, expect, healthy, invitation, primary, shows, sql
+from .checks import expect, healthy, invitation, primary, shows, sql
 from .pages import Page
 from .site import Failure, call, until
-
-SAME_LSN = r'(?m)^(\w+/\w+)$.*^\1$'
 
 
 def token_of(output):
@@ -249,49 +247,3 @@ def follow_etcd_quorum(machines):
 def copy_file(source, path, target, target_path):
     source.run(f'cp {path} /srv/shared/copy')
     target.run(f'mv /srv/shared/copy {target_path}')
-
-
-def sites(site):
-    first, _ = cluster(site, 3)
-    second = [site.machine(f'dr{n}', 10 + n) for n in (1, 2, 3)]
-    pg1, dr1 = first[0], second[0]
-    healthy(first, first)
-
-    def replicates(source):
-        until(lambda: expect(primary(source), 'no primary'))
-        row = sql(primary(source), 'INSERT INTO rows DEFAULT VALUES RETURNING n')
-        for machine in first + second:
-            until(lambda m=machine: expect(sql(m, 'SELECT max(n) FROM rows') == row, f'{m.name} lacks row {row}'), 180)
-
-    with Page('multi-site.md', first + second) as page:
-        page.section('Creating a standby cluster')
-        page.run(1)
-        copy_file(pg1, '/etc/patroni/patroni.yml', dr1, '/root/patroni.yml')
-        copy_file(pg1, '/etc/patroni/tls/ca.crt', dr1, '/root/ca.crt')
-        page.run(4, token=token_of(page.run(3)))
-        for machine in first:
-            copy_file(dr1, '/etc/patroni/tls/ca.crt', machine, '/etc/patroni/tls/other-site-ca.crt')
-        page.run(6)
-        replicates(first)
-
-        page.section('Site switchover')
-        page.run(1)
-        page.wait_for(2, SAME_LSN)
-        page.run(3)
-        replicates(second)
-        dr1.run('patronictl demote-cluster --force --host 10.0.0.1,10.0.0.2,10.0.0.3 --port 5432 --primary-slot-name other_site')
-        page.wait_for(2, SAME_LSN)
-        pg1.run('patronictl promote-cluster --force')
-        replicates(first)
-
-        for machine in first:
-            machine.die()
-        page.section('Site failover')
-        page.run(2)
-        healthy(second, second)
-        for machine in first:
-            machine.boot()
-        healthy(first, first)
-        page.run(4)
-        page.wait_for(5, 'streaming.*streaming.*streaming', 180)
-        replicates(second)

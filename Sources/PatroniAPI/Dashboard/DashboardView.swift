@@ -30,7 +30,9 @@ struct DashboardView {
             at: wallTime)
         let (cluster, assessment) = (cluster == nil ? nil : facts.cluster, Assessment(facts))
         // Omit what the page does not show. Much of it would make every event differ from the previous one.
-        for name in ["at", "state_since", "volumes", "remembered", "etcd", "backup", "virtual_ip"] { why[name] = nil }
+        for name in ["at", "state_since", "volumes", "remembered", "etcd", "backup", "virtual_ip", "source"] {
+            why[name] = nil
+        }
         var out: JSONObject = [
             "member": .string(snapshot.name.text), "why": .object(why), "changes": .array(leaderChanges),
             "lease": leaderLockExpiry,

@@ -1,4 +1,4 @@
-// The metrics for the list of problems and for disk space.
+// The metrics for the list of problems, for disk space and for the source of a standby cluster.
 
 import PatroniClusterModel
 import PatroniDiagnostics
@@ -6,7 +6,7 @@ import PatroniPorts
 import PatroniSupport
 
 extension Metrics {
-    static func text(problems: [ClusterProblem], volumes: [VolumeReport], of snapshot: StatusSnapshot) -> String {
+    static func text(problems: [ClusterProblem], health: MemberHealth, of snapshot: StatusSnapshot) -> String {
         var page = Page(snapshot)
         var seen: Set<[String]> = []
         let distinct = problems.filter { seen.insert([$0.code.rawValue, $0.member?.text ?? ""]).inserted }
@@ -18,13 +18,16 @@ extension Metrics {
             })
         func add(_ name: String, _ help: String, _ value: (VolumeReport) -> Int64?) {
             page.gauges(
-                name, help, volumes.compactMap { volume in value(volume).map { ([("path", volume.path)], $0) } })
+                name, help, health.volumes.compactMap { volume in value(volume).map { ([("path", volume.path)], $0) } })
         }
         add("patroni_volume_size_bytes", "Usable size of a volume of PostgreSQL.") { $0.usage.size }
         add("patroni_volume_available_bytes", "Free space on a volume of PostgreSQL.") { $0.usage.available }
         add("patroni_volume_seconds_until_full", "Estimated time until a volume is full, if its usage is growing.") {
             $0.timeUntilFull?.wholeSeconds
         }
+        page.gauges(
+            "patroni_source_lag_bytes", "WAL of the source that the standby leader has not received, if that is known.",
+            health.source?.lag.map { [([], $0.bytes)] } ?? [])
         return page.text
     }
 }

@@ -41,6 +41,7 @@ extension Assessment {
                     : assessment.failoverAdvice(for: leader),
                 adviceNeedsLeaseCountdown: !isFinal && !assessment.settings.isPaused && !assessment.lacksVoters)
         },
+        HeadlineRule(.standbyClusterNotReceiving) { $0.standbyLeaderRebuildHeadline },
         HeadlineRule(.leaderDown) { assessment in
             guard let leader = assessment.leader else { return nil }
             var state = leader.overviewRow?.state ?? ""
@@ -70,17 +71,7 @@ extension Assessment {
                 failures.isEmpty ? assessment.waitingAdvice(for: leader.name) : Assessment.failedPromotionAdvice,
                 details: failures)
         },
-        HeadlineRule(.standbyClusterNotReceiving) { assessment in
-            guard let leader = assessment.leader, assessment.settings.isStandbyCluster,
-                let page = assessment.facts.responses[leader.name]?.statusPage, page["replication_state"]?.string == nil
-            else { return nil }
-            let source = assessment.settings.standbyCluster?.hosts.map { " (\($0))" } ?? ""
-            let trouble = ReportedMemberProblem(page: assessment.facts.responses[leader.name]?.whyResponse)
-            return Headline(
-                .bad, "This standby cluster is not receiving WAL. Standby leader: \(leader.name).",
-                "Check the remote primary\(source), the network connection to it, and the replication credentials.",
-                details: trouble.map { [$0.mostSpecificMessage] } ?? [])
-        },
+        HeadlineRule(.standbyClusterNotReceiving) { $0.notReceivingHeadline },
     ]
 
     static let failedPromotionAdvice = "The last promotion failed. Fix the error below. The agents retry automatically."

@@ -79,7 +79,7 @@ extension Assessment {
         }
         if let commandStatus, !facts.cluster.hasUnreadableClaim { headline.details.insert(commandStatus, at: 0) }
         // If writes are failing, these summaries would only distract from the cause.
-        headline.details += virtualIPSummary.holders + (isFailing ? [] : etcdSummary + backupSummaries)
+        headline.details += sourceSummary + virtualIPSummary.holders + (isFailing ? [] : etcdSummary + backupSummaries)
         return headline
     }
 

@@ -72,7 +72,7 @@ extension WhatIfSimulation {
         case .releaseLeaderLock: releaseLeaderLock(index)
         case .clearFailoverRequest: if reachesDCS { dcs.failover = nil }
         case .createInitializeKey, .writeInitializeKey, .removeInitializeKey, .writeMissingDynamicConfiguration,
-            .rewriteKeysAfterDCSRestore, .registerNewDatabase, .clearSyncKey, .clearTimelineHistory, .requestSwitchover:
+            .rewriteKeysAfterDCSRestore, .registerNewDatabase, .resetKeysOfFormerRole, .requestSwitchover:
             break
         }
         return .dcsWriteOutcome(action, reachesDCS ? .written(nil) : .unknown(Self.outageError))

@@ -185,6 +185,14 @@ package struct ClusterRestore: ReplacementPlan, Codable {
         (self.timeline, self.progress) = (timeline, progress)
     }
 
+    /// Returns the plan of a cluster whose data has returned to `timeline` by replication from another cluster.
+    package func discardingSwitches(after timeline: Timeline) -> Self {
+        var plan = self
+        plan.switches.removeAll { $0.timeline > timeline }
+        plan.step = .cancelled
+        return plan
+    }
+
     package mutating func commit(_ new: Switch) {
         step = .activate
         switches = Array((switches + [new]).suffix(Self.maximumSwitches))

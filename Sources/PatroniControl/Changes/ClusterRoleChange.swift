@@ -2,19 +2,26 @@
 
 import PatroniClusterModel
 import PatroniHTTP
+import PatroniPlatform
 import PatroniSupport
 
 struct ClusterRoleChange: ClusterChange {
     let view: ClusterView
     /// The new `standby_cluster` section of the dynamic configuration, which is null for a promotion.
     let section: JSON
+    private let requiresNoLoss: Bool
+    /// The end of the source's WAL, if the leader was verified to have all of it.
+    private var finalLSN: LSN?
 
     private var isDemotion: Bool { !section.isNull }
     private var leaderRole: MemberRole { isDemotion ? .standbyLeader : .primary }
     private var verb: String { isDemotion ? "demote" : "promote" }
     var recipients: [Member] { view.cluster.leaderMember.map { [$0] } ?? [] }
 
-    init(of clusterName: String?, section: JSON, _ dialogue: Dialogue) async throws(ControlError) {
+    init(of clusterName: String?, section: JSON, requiresNoLoss: Bool = false, _ dialogue: Dialogue)
+        async throws(ControlError)
+    {
+        self.requiresNoLoss = requiresNoLoss
         let session = dialogue.session
         view = try await session.readCluster(scope: session.resolveScope(clusterName), group: nil)
         self.section = section
@@ -23,8 +30,37 @@ struct ClusterRoleChange: ClusterChange {
         if view.cluster.leaderMember?.role == leaderRole { throw .failed("Cluster is already in the required state") }
         session.terminal.printLine("Current cluster topology")
         session.showMembers(view)
-        try await dialogue.confirm(
-            "Are you sure you want to \(verb) \(view.scope) cluster?", else: "Aborted cluster \(noun)")
+        if !isDemotion { try await checkSource(session) }
+        if requiresNoLoss || dialogue.isForced { return }
+        let question = "Are you sure you want to \(verb) \(view.scope) cluster?"
+        try await dialogue.confirm(question, else: "Aborted cluster \(noun)")
+        guard finalLSN != nil else { return }
+        // The source can have been promoted again while the prompt was open.
+        try await checkSource(session)
+        if finalLSN == nil { try await dialogue.confirm(question, else: "Aborted cluster \(noun)") }
+    }
+
+    private mutating func checkSource(_ session: ControlSession) async throws(ControlError) {
+        let check = await SourceCheck.afterCatchingUp(in: view, session)
+        if let lsn = check.finalLSN, lsn != finalLSN {
+            session.terminal.printLine("The source is demoted, and all of its WAL has arrived (up to \(lsn)).")
+        }
+        finalLSN = check.finalLSN
+        guard let risk = check.risk else { return }
+        if requiresNoLoss { throw .failed("The cluster was not promoted. \(risk)") }
+        session.terminal.printError("WARNING: \(risk)")
+    }
+
+    /// The leader can change between the check and the promotion.
+    private func reportLoss(in promoted: Cluster, _ session: ControlSession) throws(ControlError) {
+        guard let finalLSN else { return }
+        if promoted.leaderName == view.leaderName { return session.terminal.printLine("No commit was lost.") }
+        let text = """
+            The leader changed during the promotion. Commits were lost if "patronictl history" shows a promotion \
+            before LSN \(finalLSN.number).
+            """
+        if requiresNoLoss { throw .failed(text) }
+        session.terminal.printError("WARNING: \(text)")
     }
 
     func firstStep(for member: Member, _ session: ControlSession) -> ChangeStep {
@@ -33,12 +69,19 @@ struct ClusterRoleChange: ClusterChange {
 
     func step(after reply: Reply, _ session: ControlSession) async throws(ControlError) -> ChangeStep {
         guard reply.status == 200 else { throw error(because: "/config PATCH \(reply.details)") }
-        let last = try await session.poll(view) { cluster in
-            let progress = progress(of: cluster)
-            session.printTimestamped(progress ?? "cluster is successfully \(verb)d", digits: 0)
-            return progress == nil
+        // Writes are unavailable between the two commands of a site switchover, so the result is polled frequently.
+        var nextMessageAt = session.time.now
+        let last = try await session.poll(view, every: .milliseconds(200)) { cluster in
+            guard let progress = progress(of: cluster) else { return true }
+            if session.time.now >= nextMessageAt {
+                session.printTimestamped(progress, digits: 0)
+                nextMessageAt = session.time.now + .seconds(1)
+            }
+            return false
         }
+        session.printTimestamped("cluster is successfully \(verb)d", digits: 0)
         session.showMembers(last)
+        try reportLoss(in: last.cluster, session)
         return .finish
     }
 

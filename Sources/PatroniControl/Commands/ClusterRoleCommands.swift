@@ -42,8 +42,13 @@ struct PromoteClusterCommand: ChangeCommand {
     @ParentCommand var patronictl: Patronictl
     @Argument(help: .optionalClusterName) var clusterName: String?
     @OptionGroup var force: ForceOption
+    @Flag(
+        name: .customLong("no-data-loss"),
+        help: "Promote without a prompt if the source is demoted and all of its WAL has arrived, and fail otherwise")
+    var requiresNoLoss = false
 
     func plan(_ session: ControlSession) async throws(ControlError) -> (any ClusterChange)? {
-        try await ClusterRoleChange(of: clusterName, section: .null, Dialogue(session, force))
+        try await ClusterRoleChange(
+            of: clusterName, section: .null, requiresNoLoss: requiresNoLoss, Dialogue(session, force))
     }
 }

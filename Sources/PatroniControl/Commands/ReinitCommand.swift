@@ -31,7 +31,17 @@ struct ReinitCommand: ChangeCommand {
     func plan(_ session: ControlSession) async throws(ControlError) -> (any ClusterChange)? {
         let dialogue = Dialogue(session, force)
         let view = try await session.readCluster(scope: clusterName, group: group.number)
-        var targets = try dialogue.members(of: view, named: memberNames, role: .replica, roleText: "replica")
+        let standbyLeader = view.settings.isStandbyCluster ? view.leaderName?.text : nil
+        let isLeaderNamed = memberNames.contains { $0 == standbyLeader }
+        if isLeaderNamed, Set(memberNames).count > 1 || fromLeader || fromRepository {
+            throw .failed(
+                """
+                a standby leader must be reinitialized alone, and without --from-leader or --from-repository, because it \
+                copies the source
+                """)
+        }
+        var targets = try dialogue.members(
+            of: view, named: memberNames, role: isLeaderNamed ? .leader : .replica, roleText: "replica")
         // Reinitialization deletes data, so a member must be named even with `--force` (CTL-130).
         if memberNames.isEmpty {
             let question = "Which member do you want to reinitialize [\(targets.nameList)]?"

@@ -95,6 +95,11 @@ struct EditConfigCommand: ControlCommand {
         for warning in await session.warnings(changing: current.values, to: proposal.values, on: view.cluster.members) {
             terminal.printError(warning)
         }
+        if view.settings.isStandbyCluster, !ClusterSettings(dynamic: proposal.values).isStandbyCluster,
+            let risk = await SourceCheck(of: view, session).risk
+        {
+            terminal.printError("WARNING: This change promotes the standby cluster. \(risk)")
+        }
         if force.isForced { return true }
         // Standard input cannot supply both a file and the answer.
         guard apply == "-" || replace == "-" else { return try await terminal.confirm("Apply these changes?") }

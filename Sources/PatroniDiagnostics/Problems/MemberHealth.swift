@@ -13,6 +13,8 @@ package struct MemberHealth: Sendable, Hashable {
     package var synchronousCommit: String?
     /// The settings that a replica must keep above their configured values, with the primary's values.
     package var limitsOfUpstream: [String: String] = [:]
+    /// Set only on a standby leader.
+    package var source: SourceReport?
 
     package init() {}
 
@@ -20,6 +22,7 @@ package struct MemberHealth: Sendable, Hashable {
     package init?(page: JSON?) {
         guard let listed = page?["problems"]?.array else { return nil }
         problems = listed.compactMap(ClusterProblem.init(json:))
+        source = SourceReport(json: page?["source"])
         serverError = page?["server_error"]?.string
         synchronousCommit = page?["synchronous_commit"]?.string
         for (name, value) in page?["limits_of_upstream"]?.object?.pairs ?? [] { limitsOfUpstream[name] = value.string }
@@ -28,6 +31,7 @@ package struct MemberHealth: Sendable, Hashable {
     package func add(to page: inout JSONObject) {
         page["problems"] = .array(problems.map(\.json))
         page["volumes"] = volumes.isEmpty ? nil : .array(volumes.map(\.json))
+        page["source"] = source?.json
         page["server_error"] = serverError.map(JSON.string)
         page["synchronous_commit"] = synchronousCommit.map(JSON.string)
         let limits = limitsOfUpstream.sorted { $0.key < $1.key }.map { ($0.key, JSON.string($0.value)) }

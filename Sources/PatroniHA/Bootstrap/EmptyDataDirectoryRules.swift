@@ -167,6 +167,21 @@ enum EmptyDataDirectoryRules {
                 return .act(.startJob(.clone(from: .backup)), because: .cloning(.backup))
             },
             Rule(
+                "clone-source",
+                """
+                If a standby cluster has no leader, the agent takes a base backup from the remote primary. It first waits \
+                up to ttl for another member to become the standby leader.
+                """
+            ) { situation in
+                guard situation.settings.standbyCluster?.hasRemoteServer == true, situation.isLeaderLockFree,
+                    let cluster = situation.cluster, cluster.systemIdentifier != nil, situation.isEligibleForPromotion,
+                    cluster.members.allSatisfy({ $0.name == situation.me })
+                        || !situation.hasElapsed(
+                            lessThan: situation.settings.ttl, since: situation.ruleState.leaderLockFreeSince)
+                else { return nil }
+                return .act(.startJob(.clone(from: .remote)), because: .cloning(.remote))
+            },
+            Rule(
                 "wait-for-a-leader",
                 "If the data directory is empty and there is no source for a base backup, the agent waits for a leader."
             ) { situation in

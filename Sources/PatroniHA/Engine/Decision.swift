@@ -64,10 +64,8 @@ package enum Action: Sendable, Hashable, Codable {
     case writeInitializeKey(SystemIdentifier)
     /// Reset the keys that describe the timelines of another database, and then write the `initialize` key.
     case registerNewDatabase(SystemIdentifier)
-    /// Empty `/sync`, which a standby cluster has left over from its time as a primary cluster.
-    case clearSyncKey
-    /// Empty `/history`, because a standby cluster has left the timeline that it records.
-    case clearTimelineHistory
+    /// Reset the keys that a standby cluster has left over from its time as a primary cluster.
+    case resetKeysOfFormerRole(FormerRoleKeys)
     /// Remove the `initialize` key after a failed bootstrap, so that other members can try.
     case removeInitializeKey
     /// Write this member's copy of the dynamic configuration, because the DCS has none.
@@ -107,7 +105,7 @@ package enum Action: Sendable, Hashable, Codable {
             "assume", resumeReplay, disconnectUpstream = "leaveUpstream", sealAgainstLeader = "seal"
         case takeOverInSealedFailover = "takeOver", reclaimLockAfterDCSRestore = "reclaimLeaderKey",
             rewriteKeysAfterDCSRestore = "repairRestoredKeys", startJob = "begin", cancelJob, registerNewDatabase
-        case clearSyncKey, clearTimelineHistory, requestSwitchover
+        case resetKeysOfFormerRole, requestSwitchover
     }
     private enum RequestSwitchoverCodingKeys: String, CodingKey { case to }
 }

@@ -60,7 +60,8 @@ extension Reason {
             resetting the timeline history in the DCS, because the initialize key was deleted and the local data \
             directory is new to this cluster
             """
-        case .clearingKeyOfPrimaryCluster: "clearing a DCS key that dates from before the demotion of this cluster"
+        case .resettingKeysOfFormerRole(let keys):
+            "resetting DCS keys from before the demotion of this cluster: \(keys)"
         case .writingMissingDynamicConfiguration: "writing the dynamic configuration because it is missing from the DCS"
         case .recordingTimelineHistory: "recording the timeline history"
         default: nil

@@ -162,7 +162,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case memberNameIsTaken
     case writingInitializeKey
     case registeringNewDatabase
-    case clearingKeyOfPrimaryCluster
+    case resettingKeysOfFormerRole(FormerRoleKeys)
     case upgrading(to: Int)
     /// This member's data predates the last major upgrade.
     case dataPredatesMajorUpgrade
@@ -233,7 +233,7 @@ package enum Reason: Sendable, Hashable, Codable {
             "notHealthiestWhilePaused", backingOffAfterFailedPromotion =
             "backingOff", healthiestInLeaderRace = "healthiest", lostRace, formerLeaderRunsWithoutAgent, planUnreadable
         case peerHasLessToReplay, formerLeaderIsRecovering, registeringNewDatabase, confirmingFormerLeaderIsDown
-        case clearingKeyOfPrimaryCluster
+        case resettingKeysOfFormerRole
         case lockAcquisitionOutcomeUnknown = "raceUndecided", yieldingToCandidate = "yieldingTo", notSynchronous,
             raceBackoff, notInFailsafeMap, mayHaveFailsafePromise =
             "mayHavePromised", boundByFailsafePromise = "promisedToWait"

@@ -44,29 +44,16 @@ enum StandbyLeaderRules {
                 return .act(.announceRole(.standbyLeader), because: .becameStandbyLeaderWhileHoldingLock)
             },
             Rule(
-                "outdated-sync",
+                "former-role",
                 """
-                The standby leader empties /sync. A standby cluster does not maintain that key, so it would exclude the \
-                wrong members after the next promotion of the cluster.
+                The standby leader resets the DCS keys from the cluster's time as a primary cluster, because they would \
+                exclude members from its next promotion.
                 """
             ) { situation in
-                guard situation.cluster?.sync.isEmpty == false, !situation.hasPerformed(.clearSyncKey) else {
+                guard let keys = FormerRoleKeys(situation), !situation.hasPerformed(.resetKeysOfFormerRole(keys)) else {
                     return nil
                 }
-                return .act(.clearSyncKey, because: .clearingKeyOfPrimaryCluster)
-            },
-            Rule(
-                "abandoned-history",
-                """
-                If the standby leader has left the timeline in /history, as after the rewind that follows a drill, it \
-                empties that key. Otherwise no member could be promoted again.
-                """
-            ) { situation in
-                guard situation.cluster?.history?.rows.isEmpty == false, let recorded = situation.cluster?.timeline,
-                    let own = situation.timeline, own < recorded || situation.hasConflictingTimeline,
-                    !situation.hasPerformed(.clearTimelineHistory)
-                else { return nil }
-                return .act(.clearTimelineHistory, because: .clearingKeyOfPrimaryCluster)
+                return .act(.resetKeysOfFormerRole(keys), because: .resettingKeysOfFormerRole(keys))
             },
             Rule(
                 "ask-whom",

@@ -99,8 +99,14 @@ extension OperatorRequest {
     {
         if case .unreachable(let failure) = situation.observation.dcs { return .refused(.dcsUnreachable(failure)) }
         guard let leader = situation.leader else { return .refused(.noLeader) }
-        if leader == situation.me { return .refused(.isLeader) }
+        // A leader that is still being demoted has WAL that the other site needs.
+        if leader == situation.me,
+            !situation.isStandbyCluster || situation.mayBeWritable || situation.job?.isDemotion == true
+        {
+            return .refused(.isLeader)
+        }
         if let job = situation.job, !force { return .refused(.alreadyInProgress(job)) }
+        if leader == situation.me { return .startJob(.reinitialize(from: .remote), cancelling: situation.job) }
         guard situation.cluster?.leaderMember?.connectionURL != nil else {
             return .refused(.leaderAddressUnknown(leader))
         }

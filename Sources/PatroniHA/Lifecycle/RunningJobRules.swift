@@ -108,6 +108,18 @@ enum RunningJobRules {
                 }
             },
             Rule(
+                "promoted-during-clone",
+                """
+                If a standby cluster is promoted while its leader is being reinitialized, the agent cancels the clone if \
+                a replica can take over.
+                """
+            ) { situation in
+                guard situation.job == .reinitialize(from: .remote), situation.holdsLeaderLock,
+                    !situation.isStandbyCluster, !situation.isPaused
+                else { return nil }
+                return situation.decideIfFailoverIsPossible(.act(.cancelJob, because: .releasedLockWithoutData(.empty)))
+            },
+            Rule(
                 "keep-the-key",
                 "If the leader lock was renewed while a job is running, the job continues (HA-161)."
             ) { situation in

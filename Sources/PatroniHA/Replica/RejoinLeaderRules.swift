@@ -20,7 +20,8 @@ enum RejoinLeaderRules {
     ].map(FollowerRules.whenNotPaused)
     /// The rules for a standby leader. They do not wait for a checkpoint on the remote primary, because the rewind job
     /// checks that itself.
-    static let rulesForStandbyLeader = [compareTimelines, delayRewindRetry, rewind].map(FollowerRules.whenNotPaused)
+    static let rulesForStandbyLeader = [compareTimelines, delayRewindRetry, rewind, waitForManualReinit].map(
+        FollowerRules.whenNotPaused)
 
     private static let waitForLeaderPromotion = Rule(
         "not-ready",

@@ -90,10 +90,7 @@ final class ActionExecutor {
             return .dcsWriteOutcome(action, await dcs.writeInitialize(identifier, by: lease.dcsRequestDeadline()))
         case .registerNewDatabase(let identifier):
             return .dcsWriteOutcome(action, await registerNewDatabase(identifier))
-        case .clearSyncKey:
-            let version = cluster.current?.sync.version
-            return .dcsWriteOutcome(action, await syncReplication.writeSyncKey(.none, ifVersion: version))
-        case .clearTimelineHistory: return .dcsWriteOutcome(action, await clearTimelineHistory())
+        case .resetKeysOfFormerRole(let keys): return .dcsWriteOutcome(action, await reset(keys))
         case .removeInitializeKey:
             let outcome = await dcs.cancelInitialize(by: lease.dcsRequestDeadline())
             await bootstrapper.setAsideFailedBootstrap()
@@ -132,7 +129,7 @@ final class ActionExecutor {
         case .removeInitializeKey: .critical
         case .reclaimLockAfterDCSRestore, .sealAgainstLeader, .cancelJob, .registerNewDatabase, .requestSwitchover:
             .warning
-        case .disconnectUpstream, .releaseLeaderLock, .clearSyncKey, .clearTimelineHistory: .info
+        case .disconnectUpstream, .releaseLeaderLock, .resetKeysOfFormerRole: .info
         case .clearFailoverRequest: reason == .failoverRequestFulfilled ? nil : .warning
         // Every demotion is a warning, so that log-based alerts detect it.
         case .startJob(let job): job.isDemotion || reason.isWarning ? .warning : .info
@@ -176,9 +173,20 @@ final class ActionExecutor {
         return await dcs.writeInitialize(identifier, by: deadline)
     }
 
-    /// The newest timeline ID stays reserved, so that it is not reused and no member detects a rollback of the DCS.
-    private func clearTimelineHistory() async -> WriteOutcome {
+    /// The rules repeat an incomplete reset in the next cycle.
+    private func reset(_ keys: FormerRoleKeys, isolation: isolated any Actor = #isolation) async -> WriteOutcome {
         guard let state = cluster.current else { return .conflict }
+        if keys.sync {
+            let outcome = await syncReplication.writeSyncKey(.none, ifVersion: state.sync.version)
+            guard outcome.isWritten else { return outcome }
+        }
+        if let timeline = keys.restoresAfter, let plan = state.restore?.discardingSwitches(after: timeline) {
+            let outcome = await dcs.write(plan, over: state.restore, by: lease.dcsRequestDeadline())
+            cluster.recordWrite(plan, outcome)
+            guard outcome.isWritten else { return outcome }
+        }
+        guard keys.history else { return .written(nil) }
+        // The newest timeline ID stays reserved, so that it is not reused and no member detects a rollback of the DCS.
         if case let outcome = await reserveTimelines(upTo: state.newestTimeline, in: state), !outcome.isWritten {
             return outcome
         }

@@ -95,6 +95,9 @@ final class DataProvisioner {
         switch (source, method) {
         case (.leader(let name), let method?), (.replica(let name), let method?):
             obstacle = await cloneObstacle(from: name, using: method)
+        case (.remote, _):
+            guard let remote = settings.standbyCluster else { break }
+            obstacle = await bootstrapper.cloneObstacle(from: remote).map { "not removing the data directory: \($0)" }
         default: break
         }
         // This check comes last, because the leader can fail during the other one.

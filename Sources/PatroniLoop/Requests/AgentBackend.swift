@@ -48,6 +48,8 @@ package struct AgentBackend: APIBackend {
         return health
     }
 
+    package func checkSource() async -> SourceReport? { await ports.server.monitor.checkSource() }
+
     package func flightLog() async -> FlightLog { await agent.flightLog }
 
     package func divergedWALRecords() async -> [DivergedWAL] {

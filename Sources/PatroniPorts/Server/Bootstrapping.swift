@@ -13,6 +13,8 @@ package protocol Bootstrapping: Sendable {
     func clone(_ plan: ClonePlan) async throws(JobFailure)
     /// Returns why ``clone(_:)`` could not begin once this member's data is deleted, or nil if no reason is known.
     func cloneObstacle(for plan: ClonePlan) async -> String?
+    /// Returns why a clone of a standby cluster's source cannot replace the local data, or nil.
+    func cloneObstacle(from remote: StandbyClusterSource) async -> String?
     /// Creates a replica of the primary that this standby cluster follows (HA-057).
     func clone(from remote: StandbyClusterSource) async throws(JobFailure)
     /// Clears ``ServerObservation/isUnconfirmedClone``. Returns false if that could not be saved.

@@ -22,6 +22,8 @@ package protocol ServerMonitoring: Sendable {
     func probeWrite(_ kind: WriteProbeKind, by deadline: Moment) async -> WriteReport?
     /// Runs the diagnostic checks of this node, and of the replication to `members`, within two seconds.
     func checkHealth(members: [MemberName]) async -> MemberHealth
+    /// Compares the local WAL with that of the standby cluster's source. Returns nil except on a running standby leader.
+    func checkSource() async -> SourceReport?
     /// Returns whether the PostgreSQL server of another member responds. An error message counts as a response.
     func isReachable(_ member: Member, by deadline: Moment) async -> Bool
     /// Returns whether the server of a leader that sends no heartbeats is known to be running. That includes a stalled

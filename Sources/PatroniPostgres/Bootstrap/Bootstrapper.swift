@@ -181,8 +181,35 @@ struct Bootstrapper {
         return await creation.baseBackupObstacle(from: ServerAddress(leader))
     }
 
+    func cloneObstacle(from remote: StandbyClusterSource) async -> String? {
+        let creation = ReplicaCreation(
+            instance.server(version: instance.version ?? 0), instance.binaries, in: remote, logger: log, time: time)
+        if creation.worksWithoutSourceMember { return nil }
+        guard let address = ServerAddress(remote) else { return "standby_cluster does not specify a host" }
+        let control = try? await instance.controlDataReader.read(by: time.now + .seconds(10))
+        let survey = await SourceSurvey.run(
+            on: address, expecting: control?.systemIdentifier, instance.settings, by: time.now + .seconds(10),
+            time: time)
+        guard let host = survey.best else {
+            return "could not use the source: \(survey.errors.joined(separator: "; "))"
+        }
+        // Between the two steps of a site switchover, the local data can be the only complete copy.
+        if host.role != .primary, let checkpoint = control?.checkpoint, host.identity.lsn <= checkpoint {
+            return "the source has no primary, and \(host.address) has less WAL than this member"
+        }
+        return creation.hasCustomMethod ? nil : await creation.baseBackupObstacle(from: host.address)
+    }
+
     func clone(from remote: StandbyClusterSource) async throws(JobFailure) {
-        try await createReplica { creation throws(ReplicaCreationError) in try await creation.create(from: remote) }
+        var source = remote
+        if remote.hasSeveralHosts, let address = ServerAddress(remote),
+            let host = await SourceSurvey.run(
+                on: address, expecting: nil, instance.settings, by: time.now + .seconds(10), time: time
+            ).best, host.role != .primary
+        {
+            (source.hosts, source.ports) = (host.address.host, host.address.port)
+        }
+        try await createReplica { creation throws(ReplicaCreationError) in try await creation.create(from: source) }
     }
 
     func canCloneWithoutLeader() async -> Bool {

@@ -20,6 +20,11 @@ package struct RecoverySettings: Sendable, Hashable {
     var upstream: ConnectionString?
     /// All other recovery settings, including `primary_slot_name`.
     var parameters = Parameters()
+    /// Whether the upstream is the source of a standby cluster.
+    var isStandbyLeader = false
+
+    /// Publishes ``isStandbyLeader`` to the other site, which can read it over a replication connection.
+    static let standbyLeaderParameter = "patroni.standby_leader"
 }
 
 /// Builds and renders recovery settings.
@@ -29,27 +34,33 @@ enum RecoveryConfiguration {
     static func following(
         _ endpoint: Endpoint?, _ server: LocalServer, useSlots: Bool, in standbyCluster: StandbyClusterSource? = nil
     ) -> RecoverySettings {
-        let parameters = upstreamIndependentParameters(server, standbyCluster)
-        guard let endpoint else { return RecoverySettings(parameters: parameters) }
+        var parameters = upstreamIndependentParameters(server, standbyCluster)
+        guard let endpoint else {
+            // This member might be the standby leader, and have WAL that must not be replayed yet.
+            if let delay = standbyCluster?.recoveryMinApplyDelay { parameters["recovery_min_apply_delay"] = delay }
+            return RecoverySettings(parameters: parameters)
+        }
         return following(
             ServerAddress(endpoint), slot: useSlots ? server.name.slotName : nil, parameters, server)
     }
 
     /// Returns the recovery settings with which a standby leader replicates from the remote server or its archive
-    /// (HA-223, HA-225). `first` is a remote host that is known to respond. It is listed first, because a WAL receiver
-    /// would hang on an unresponsive host and never try the next.
+    /// (HA-223, HA-225). Of several hosts, only a primary is accepted, unless a standby is `selected`.
     static func following(
-        remote: StandbyClusterSource, _ server: LocalServer, useSlots: Bool, first: ServerAddress? = nil
+        remote: StandbyClusterSource, _ server: LocalServer, useSlots: Bool, selected: SelectedSource? = nil
     ) -> RecoverySettings {
         var parameters = upstreamIndependentParameters(server, remote)
         if let delay = remote.recoveryMinApplyDelay { parameters["recovery_min_apply_delay"] = delay }
-        guard let address = ServerAddress(remote)?.movingToFront(first) else {
-            return RecoverySettings(parameters: parameters)
+        guard let address = ServerAddress(remote) else {
+            return RecoverySettings(parameters: parameters, isStandbyLeader: true)
         }
-        let slot = remote.slotName.map { MemberName($0).slotName }
-        var settings = following(address, slot: useSlots ? slot : nil, parameters, server)
-        // Connect only to the primary, because any of the remote hosts might have become a replica of another.
-        if remote.hasSeveralHosts { settings.upstream?["target_session_attrs"] = "read-write" }
+        let selected = selected.flatMap { address.individualAddresses.contains($0.address) ? $0 : nil }
+        let slot = useSlots && selected?.lacksSlot != true ? remote.slotName.map { MemberName($0).slotName } : nil
+        var settings = following(address.movingToFront(selected?.address), slot: slot, parameters, server)
+        if remote.hasSeveralHosts, selected?.isPrimary != false {
+            settings.upstream?["target_session_attrs"] = "read-write"
+        }
+        settings.isStandbyLeader = true
         return settings
     }
 
@@ -139,6 +150,7 @@ enum RecoveryConfiguration {
             if let warning = checked.warning { warnings.append(warning) }
             if let value = checked.value { text += ConfigurationText.setting(name, value) }
         }
+        if recovery.isStandbyLeader { text += ConfigurationText.setting(RecoverySettings.standbyLeaderParameter, "on") }
         return (text, warnings)
     }
 

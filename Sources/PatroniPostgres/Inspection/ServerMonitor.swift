@@ -35,6 +35,7 @@ final class ServerMonitor {
     private let dataSize: DatabaseSizeCache
     private let snapshotWait: SnapshotWaitProbe
     private let health: HealthInspector
+    private let source: SourceMonitor
 
     /// The result of the last successful status query. It fills in missing details while PostgreSQL rejects the agent's
     /// login.
@@ -72,6 +73,7 @@ final class ServerMonitor {
         dataSize = DatabaseSizeCache(time: base.time)
         snapshotWait = base.snapshotWait
         health = HealthInspector(base, restarts: restarts)
+        source = SourceMonitor(base, apiReader: apiReader)
     }
 
     // MARK: Observing the server
@@ -107,6 +109,7 @@ final class ServerMonitor {
         archiver.archiveHistoryFilesIfNeeded(for: status.running)
         rebuilder.fetchMissingWALIfNeeded(for: status)
         health.record(status)
+        source.record(status)
         var observation = ServerObservation(
             directory: directory, status: status, slotLSNs: slots.slotLSNs,
             logicalSlotsToCopy: slots.logicalSlotsToCopy,
@@ -238,7 +241,14 @@ final class ServerMonitor {
         await liveness.record(await connections.statusInspector.statusFailure, of: postmaster)
     }
 
-    func checkHealth(members: [MemberName]) async -> MemberHealth { await health.check(members: members) }
+    func checkHealth(members: [MemberName]) async -> MemberHealth {
+        async let report = source.recentReport()
+        var result = await health.check(members: members)
+        result.source = await report
+        return result
+    }
+
+    func checkSource() async -> SourceReport? { await source.check() }
 
     func probeWrite(_ kind: WriteProbeKind, by deadline: Moment) async -> WriteReport? {
         guard tracker.isRunning,

@@ -73,6 +73,21 @@ package struct WALDirectory: WALSource, Sendable {
         return nil
     }
 
+    /// Returns whether the record that ends at `end` is a shutdown checkpoint.
+    func hasShutdownCheckpoint(endingAt end: LSN) -> Bool {
+        // That record is much smaller than a page, so it starts on the last page or on the one before.
+        let lastPage = (max(end.rawValue, header.pageSize + 1) - 1) / header.pageSize * header.pageSize
+        for page in [lastPage, lastPage - header.pageSize] {
+            guard var reader = WALReader(header, self, firstAfter: LSN(page)) else { continue }
+            while reader.position < end, let record = reader.next() {
+                guard reader.position == end else { continue }
+                // The info bits of XLOG_CHECKPOINT_SHUTDOWN are zero.
+                return record.resourceManager == WALRecord.ResourceManagerID.xlog && record.info & 0xF0 == 0
+            }
+        }
+        return false
+    }
+
     func segment(named file: String) -> UInt64? {
         guard file.utf8.count == 24, let high = UInt32(file.dropFirst(8).prefix(8), radix: 16),
             let low = UInt32(file.suffix(8), radix: 16)

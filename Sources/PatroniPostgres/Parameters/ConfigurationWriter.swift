@@ -37,8 +37,7 @@ package final class ConfigurationWriter {
     private let writes = SerialSection()
     /// Whether `hot_standby_feedback` is forced on, so that vacuum on the primary cannot invalidate logical slots (HA-276).
     private var enforcesHotStandbyFeedback = false
-    /// The remote host to list first in `primary_conninfo` if a standby cluster has several upstream hosts.
-    private(set) var preferredUpstreamHost: ServerAddress?
+    private(set) var selectedSource: SelectedSource?
     private var cachedSupportedParameterNames: Set<String>?
 
     init(instance: LocalInstance, tracker: PostmasterTracker, time: any TimeSource, log: Logger) {
@@ -85,7 +84,7 @@ package final class ConfigurationWriter {
         return switch upstream {
         case .remote(let remote):
             RecoveryConfiguration.following(
-                remote: remote, server, useSlots: cluster.useSlots, first: preferredUpstreamHost)
+                remote: remote, server, useSlots: cluster.useSlots, selected: selectedSource)
         case .member, .nobody:
             RecoveryConfiguration.following(
                 upstream.member, server, useSlots: cluster.useSlots, in: cluster.standbyCluster)
@@ -102,8 +101,8 @@ package final class ConfigurationWriter {
 
     func recordReplicaStart() { synchronousSettings.recordReplicaStart(instance.cluster) }
 
-    /// Makes later writes of the configuration files list `host` first in `primary_conninfo`.
-    func prefer(host: ServerAddress) { preferredUpstreamHost = host }
+    /// Makes later writes of the configuration files use `source` on a standby leader.
+    func select(_ source: SelectedSource?) { selectedSource = source }
 
     // MARK: writing
 

@@ -14,7 +14,6 @@ struct ReplicationManager {
     private let tracker: PostmasterTracker
     private let connections: ServerConnections
     private let writer: ConfigurationWriter
-    private let changes: AsyncStream<Void>.Continuation
     private let time: any TimeSource
     private let log: Logger
     private let controller: PostmasterController
@@ -26,7 +25,6 @@ struct ReplicationManager {
         tracker = base.tracker
         connections = base.connections
         writer = base.writer
-        changes = base.cycleTrigger
         time = base.time
         log = base.log
         self.controller = controller
@@ -147,7 +145,6 @@ struct ReplicationManager {
     }
 
     func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamingFailure? {
-        if await preferRespondingHost(of: upstream, by: deadline) { return nil }
         guard let server = try? await instance.server() else { return nil }
         let recovery = writer.recoverySettings(for: upstream, server)
         guard let connection = recovery.upstream else { return nil }
@@ -188,29 +185,6 @@ struct ReplicationManager {
         let timeline = source.history.rows.first { segment < $0.switchpoint.rawValue / source.segmentSize }?.timeline
         let obstacle = await source.streamingObstacle(atSegment: segment, on: timeline ?? source.timeline)
         return if case .walRemoved(let reason) = obstacle { reason } else { nil }
-    }
-
-    /// Moves the first responding upstream host of a standby cluster to the front of the host list, and returns whether
-    /// the order changed. The WAL receiver has no connection timeout, so it would otherwise hang on an unresponsive
-    /// host.
-    private func preferRespondingHost(of upstream: Upstream, by deadline: Moment) async -> Bool {
-        guard case .remote(let remote) = upstream, remote.hasSeveralHosts, let address = ServerAddress(remote),
-            let connection = try? await SQLConnection.open(
-                instance.settings.replicationConnection(to: address), by: deadline, time: time)
-        else { return false }
-        let host = await connection.serverAddress
-        await connection.close()
-        guard let host, address.movingToFront(host) != address.movingToFront(writer.preferredUpstreamHost) else {
-            return false
-        }
-        writer.prefer(host: host)
-        log.warning(
-            """
-            switching replication to host "\(host)": the hosts that are listed earlier in standby_cluster.host are not \
-            responding
-            """)
-        changes.yield()
-        return true
     }
 }
 

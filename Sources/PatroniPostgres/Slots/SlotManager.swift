@@ -101,7 +101,9 @@ final class SlotManager {
             logicalSlotsToCopy = missing
             configuredLogicalSlots = plan.logical
             await verifier.verify(round, desired, by: deadline)
-            if desired.mayDropSlotsHoldingBackVacuum {
+            if let remote = desired.settings.standbyCluster {
+                try await dropFailoverSlots(round.staleFailoverSlots, ifPromoted: remote, desired, by: deadline)
+            } else if desired.mayDropSlotsHoldingBackVacuum {
                 await dropLeftoverFailoverSlots(round.staleFailoverSlots, desired, by: deadline)
             }
             let reportsAll = desired.settings.managesSynchronizedStandbySlots
@@ -238,6 +240,23 @@ final class SlotManager {
                 could not check for leftover failover slots that would block slot synchronization from \
                 "\(leader.name)": \(error)
                 """)
+        }
+    }
+
+    /// Drops the failover slots of a demoted cluster once their consumers have a primary at the other site. Until then, this
+    /// cluster might be promoted again.
+    private func dropFailoverSlots(
+        _ names: [String], ifPromoted remote: StandbyClusterSource, _ desired: SlotRequirements, by deadline: Moment
+    ) async throws(SQLError) {
+        guard !names.isEmpty, !desired.settings.isPaused, let address = ServerAddress(remote),
+            await SourceSurvey.run(
+                on: address, expecting: desired.cluster.systemIdentifier, instance.settings, by: deadline - .seconds(1),
+                time: time
+            ).primary != nil
+        else { return }
+        let connection = try await connections.maintenanceConnection(by: deadline)
+        for slot in try await SlotReconciler.dropUnsynchronizedSlots(names, connection, by: deadline) {
+            log.warning("dropped failover slot \"\(slot)\" because the primary has moved to the other site")
         }
     }
 

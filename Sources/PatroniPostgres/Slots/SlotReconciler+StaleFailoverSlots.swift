@@ -22,8 +22,15 @@ extension SlotReconciler {
             SELECT slot_name FROM pg_catalog.pg_replication_slots AS slot
             WHERE slot_name = ANY($1::name[]) AND pg_catalog.to_jsonb(slot)->>'failover' = 'true'
             """, ["{" + names.joined(separator: ",") + "}"], by: deadline, time: time)
+        return try await dropUnsynchronizedSlots(found.compactMap { $0[0] }, connection, by: deadline)
+    }
+
+    /// Drops the named slots of a replica, unless they are active or synchronized. Returns the dropped names.
+    static func dropUnsynchronizedSlots(_ names: [String], _ connection: SQLConnection, by deadline: Moment)
+        async throws(SQLError) -> [String]
+    {
         var dropped: [String] = []
-        for name in found.compactMap({ $0[0] }) {
+        for name in names {
             let rows = try await connection.query(
                 """
                 SELECT pg_catalog.pg_drop_replication_slot(slot_name) FROM pg_catalog.pg_replication_slots AS slot

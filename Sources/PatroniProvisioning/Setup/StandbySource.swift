@@ -69,7 +69,11 @@ struct StandbySource: Sendable {
         if login.kind == "replication" {
             connection["replication"] = "true"
         } else if ports.count > 1 {
-            connection["target_session_attrs"] = "read-write"
+            var primary = connection
+            primary["target_session_attrs"] = "read-write"
+            if let session = try? await SQLConnection.open(primary, by: time.now + .seconds(30), time: time) {
+                return session
+            }
         }
         do throws(SQLError) {
             return try await SQLConnection.open(connection, by: time.now + .seconds(30), time: time)

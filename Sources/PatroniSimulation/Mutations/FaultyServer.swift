@@ -142,6 +142,7 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
         await inner.readStatusForRESTAPI(leaderTimeline: leaderTimeline, by: deadline)
     }
     func checkLiveness(by deadline: Moment) async -> PrimaryLiveness { await inner.checkLiveness(by: deadline) }
+    func checkSource() async -> SourceReport? { await inner.checkSource() }
     func checkHealth(members: [MemberName]) async -> MemberHealth { await inner.checkHealth(members: members) }
     func probeWrite(_ kind: WriteProbeKind, by deadline: Moment) async -> WriteReport? {
         await inner.probeWrite(kind, by: deadline)

@@ -6,6 +6,7 @@ import PatroniPorts
 import PatroniSupport
 
 extension SimulatedServer {
+    func checkSource() async -> SourceReport? { nil }
     func checkHealth(members: [MemberName]) async -> MemberHealth { MemberHealth() }
     func probeWrite(_ kind: WriteProbeKind, by deadline: Moment) async -> WriteReport? { nil }
     func isArchiving(by deadline: Moment) async -> Bool { false }
@@ -21,6 +22,7 @@ extension SimulatedServer {
     func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamingFailure? { nil }
     func invalidateDataDirectory() async throws(JobFailure) { try await removeDataDirectory() }
     func clone(_ plan: ClonePlan) async throws(JobFailure) { try await clone(from: plan.source) }
+    func cloneObstacle(from remote: StandbyClusterSource) async -> String? { nil }
     func cloneObstacle(for plan: ClonePlan) async -> String? { nil }
     func copySlots(
         _ names: [String], from leader: Member, following upstream: Upstream

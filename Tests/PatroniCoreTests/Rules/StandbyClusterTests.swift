@@ -51,6 +51,34 @@ extension RuleState {
     }
     static let silent = Observation.standbyLeader.server(.standby(streaming: false))
 
+    static let restoredInDrill: @Sendable (inout Cluster) -> Void = { cluster in
+        let request = RestoreRequest(to: .time(ScheduledTime(.noon, utcOffsetSeconds: 0)))
+        var plan = ClusterRestore(request, of: .ours, at: .noon, after: nil)
+        plan.commit(
+            .init(request, at: .noon, timeline: Timeline(9), previousTimeline: Timeline(8), previousEnd: LSN(9)))
+        plan.step = .done
+        cluster.restore = plan
+    }
+
+    @Test func `a restore during a drill does not exclude the source's timeline afterwards`() throws {
+        var cluster = Cluster()
+        Self.restoredInDrill(&cluster)
+        let plan = try #require(cluster.restore)
+        #expect(plan.hasReplaced(Timeline(3)) && !plan.discardingSwitches(after: Timeline(3)).hasReplaced(Timeline(3)))
+    }
+
+    @Test func `a standby leader is reinitialized from the source, but not before its demotion`() {
+        func outcome(_ observation: Observation) -> OperatorRequestOutcome {
+            OperatorRequest.reinitialize(force: true, fromLeader: false).evaluate(
+                observation, RuleState(), isRestartPending: false)
+        }
+        #expect(outcome(.standbyLeader) == .startJob(.reinitialize(from: .remote), cancelling: nil))
+        #expect(outcome(.primary.ofStandbyCluster) == .refused(.isLeader))
+        #expect(outcome(.stoppedStandbyLeader.busy(.demote(.toStandbyCluster))) == .refused(.isLeader))
+    }
+
+    static let empty = Observation.standby.unlocked.ofStandbyCluster.server(.stopped).with { $0.dataDirectory = .empty }
+
     static let rows: [Row] = [
         // Its leader
         Row(
@@ -59,10 +87,12 @@ extension RuleState {
         Row(
             "the standby leader empties the /sync key of a drill",
             .standbyLeader.cluster { $0.sync = SyncState(leader: "alpha", standbys: ["beta"]) }, memory: leads,
-            fires: "standby-leader/outdated-sync", doing: [.clearSyncKey], then: .settles(.standbyLeading)),
+            fires: "standby-leader/former-role", doing: [.resetKeysOfFormerRole(FormerRoleKeys(sync: true))],
+            then: .settles(.standbyLeading)),
         Row(
             "a rewound standby leader empties the history of a drill", .standbyLeader.history(2), memory: leads,
-            fires: "standby-leader/abandoned-history", doing: [.clearTimelineHistory], then: .settles(.standbyLeading)),
+            fires: "standby-leader/former-role", doing: [.resetKeysOfFormerRole(FormerRoleKeys(history: true))],
+            then: .settles(.standbyLeading)),
         Row(
             "the history is kept after a site switchover", .standbyLeader.server(.standby(timeline: 3)).history(2),
             memory: leads, fires: "standby-leader/streams", then: .settles(.standbyLeading)),
@@ -138,6 +168,37 @@ extension RuleState {
             "the section is gone: the leader becomes primary (HA-227)",
             .standbyLeader.settings { $0.standbyCluster = nil }, memory: leads, fires: "holding-the-lock/promote",
             then: .begins(.promote)),
+
+        Row(
+            "a standby leader that streams an earlier timeline discards the restore of a drill",
+            .standbyLeader.server(.standby(timeline: 3)).cluster(restoredInDrill), memory: leads,
+            fires: "standby-leader/former-role",
+            doing: [.resetKeysOfFormerRole(FormerRoleKeys(restoresAfter: Timeline(3)))],
+            then: .settles(.standbyLeading)),
+        Row(
+            "the restore is kept while the data might predate it", silent.cluster(restoredInDrill), memory: led(.none),
+            fires: "standby-leader/no-action", doing: [], then: .settles(.standbyLeading)),
+
+        // Rebuilding it
+        Row(
+            "a standby leader with a conflicting timeline reports it", silent, memory: led(.needsReinit("same ID")),
+            fires: "standby-leader/needs-copy", then: .settles(.needsReinit("same ID"))),
+        Row(
+            "an empty member waits for another to become the standby leader", empty,
+            fires: "empty-data-directory/wait-for-a-leader", then: .settles(.waitingForStandbyLeaderToBootstrap)),
+        Row(
+            "after ttl, it copies the source", empty, memory: { $0.leaderLockFreeSince = .start - .seconds(31) },
+            fires: "empty-data-directory/clone-source", then: .begins(.clone(from: .remote))),
+        Row(
+            "a standby leader keeps the lock during its clone",
+            .stoppedStandbyLeader.busy(.reinitialize(from: .remote)),
+            memory: leads, fires: "job-in-progress/keep-the-key",
+            then: .settles(.renewedLock(during: .reinitialize(from: .remote)))),
+        Row(
+            "a promotion of the cluster does not wait for that clone",
+            .stoppedStandbyLeader.busy(.reinitialize(from: .remote)).settings { $0.standbyCluster = nil },
+            memory: leads,
+            fires: "job-in-progress/promoted-during-clone", doing: [.cancelJob], then: .begins(.demote(.immediate))),
 
         // A primary in it
         Row(
@@ -226,138 +287,4 @@ extension RuleState {
     ]
 
     @Test(arguments: rows) func row(_ row: Row) { row.check() }
-}
-
-@Suite("A standby cluster begins and comes back") struct StandbyClusterLifeTests {
-    static let leads = StandbyClusterTests.leads
-    static let created: @Sendable (inout RuleState) -> Void = {
-        $0.recordJobEnd(.bootstrapStandbyLeader, .succeeded, at: .start, settings: ClusterSettings())
-    }
-    static let new = Observation.standby.with { $0.lastClusterWithLeader = nil }.ofStandbyCluster.cluster {
-        $0 = Cluster()
-        $0.initialize = .inProgress
-    }
-
-    static let rows: [Row] = [
-        Row(
-            "nobody has created the cluster: copy the remote", .empty.brandNew.ofStandbyCluster,
-            fires: "empty-data-directory/claim-answered", doing: [.createInitializeKey],
-            then: .begins(.bootstrapStandbyLeader)),
-        Row(
-            "the copy runs: publish it, as a standby leader", new, memory: created,
-            fires: "finishing-bootstrap/announce",
-            doing: [
-                .writeInitializeKey(.ours), .writeMissingDynamicConfiguration, .acquireLeaderLock,
-                .setRoleAfterBootstrap(.standbyLeader),
-            ],
-            then: .settles(.initializedCluster)),
-        Row(
-            "the others wait for it", .empty.brandNew.cluster { $0.initialize = .inProgress }.ofStandbyCluster,
-            fires: "empty-data-directory/wait-for-a-leader", then: .settles(.waitingForStandbyLeaderToBootstrap)),
-        Row(
-            "and copy it", .empty.ofStandbyCluster, fires: "empty-data-directory/clone",
-            then: .begins(.clone(from: .leader("alpha")))),
-
-        // Stopped
-        Row(
-            "the standby leader has crashed: compare first", .stoppedStandbyLeader, memory: leads,
-            fires: "recovery/compare", then: .begins(.checkDivergence(from: .remote))),
-        Row(
-            "then start it as what it was", .stoppedStandbyLeader, memory: StandbyClusterTests.led(.none),
-            fires: "recovery/start-as-standby-leader", then: .begins(.start(.standbyLeader))),
-        Row(
-            "the remote is away: start it all the same", .stoppedStandbyLeader,
-            memory: StandbyClusterTests.led(.comparisonFailed("refused")), fires: "recovery/start-as-standby-leader",
-            then: .begins(.start(.standbyLeader))),
-        Row(
-            "with an archive alone there is nobody to compare with", .stoppedStandbyLeader.ofArchiveCluster,
-            memory: leads, fires: "recovery/start-as-standby-leader", then: .begins(.start(.standbyLeader))),
-        Row(
-            "it has more than the remote: rewind",
-            .stoppedStandbyLeader.settings(StandbyClusterTests.rewinds), memory: StandbyClusterTests.led(.diverged),
-            fires: "recovery/rewind", then: .begins(.rewind(from: .remote))),
-        Row(
-            "a failed rewind, and the data may be thrown away",
-            .stoppedStandbyLeader.settings {
-                StandbyClusterTests.rewinds(&$0)
-                $0.removeDataDirectoryOnRewindFailure = true
-            }, memory: StandbyClusterTests.led(.rewindFailed("exit code 1")),
-            fires: "recovery/clone-after-failed-rewind", then: .begins(.reinitialize(from: .remote))),
-        Row(
-            "both sites have begun a timeline of its number: copied anew from the other one, where the data may be thrown away",
-            .stoppedStandbyLeader.settings { $0.removeDataDirectoryOnDivergedTimelines = true },
-            memory: StandbyClusterTests.led(.needsReinit("forked")), fires: "recovery/clone-diverged",
-            then: .begins(.reinitialize(from: .remote))),
-        Row(
-            "primary_start_timeout 0: let another member lead",
-            .stoppedStandbyLeader.settings { $0.primaryStartTimeout = .zero },
-            memory: {
-                leads(&$0)
-                $0.crashedAt = .start
-            }, fires: "recovery/fail-over-at-once", then: .begins(.demote(.immediate))),
-        Row(
-            "it failed to start: another member shall lead", .stoppedStandbyLeader,
-            memory: {
-                leads(&$0)
-                $0.recordJobEnd(.start(.standbyLeader), .failed("x"), at: .start, settings: ClusterSettings())
-            }, fires: "recovery/leader-failed-to-start", doing: [.announceRole(.demoted), .releaseLeaderLock],
-            then: .settles(.releasedLockAfterFailedStart)),
-        Row(
-            "a primary that was stopped to become standby leader",
-            .crashedPrimary.control { $0.state = .shutDown }
-                .ofStandbyCluster,
-            memory: {
-                $0.wasDemoted()
-                $0.comparedWithRemote(.none)
-            }, fires: "recovery/start-as-standby-leader", then: .begins(.start(.standbyLeader))),
-        Row(
-            "the agent was restarted meanwhile: still no primary",
-            .crashedPrimary.control { $0.state = .shutDown }.ofStandbyCluster,
-            memory: { $0.comparedWithRemote(.none) }, fires: "recovery/start-as-standby-leader",
-            then: .begins(.start(.standbyLeader))),
-        Row(
-            "a primary that has crashed before it could be demoted is started, to be shut down properly",
-            .crashedPrimary.ofStandbyCluster,
-            memory: {
-                $0.wasPrimary()
-                $0.crashedAt = .start
-            }, fires: "recovery/restart-the-primary", then: .begins(.start(.primary))),
-        Row(
-            "nobody leads: follow the remote until the race is won", .stoppedStandby.unlocked.ofStandbyCluster,
-            memory: { $0.comparedWithRemote(.none) }, fires: "recovery/follow-the-remote",
-            then: .begins(.start(.standby(.remote)))),
-        Row(
-            "tagged nostream: its archive", .stoppedStandby.unlocked.tagged("nostream").ofStandbyCluster,
-            memory: { $0.comparedWithRemote(.none) }, fires: "recovery/follow-the-remote",
-            then: .begins(.start(.standby(.nobody)))),
-        Row(
-            "a stopped replica follows the standby leader", .stoppedStandby.ofStandbyCluster,
-            memory: { $0.comparedWithRemote(.none) }, fires: "recovery/start",
-            then: .begins(.start(.standby(.member("alpha"))))),
-    ]
-
-    @Test(arguments: rows) func row(_ row: Row) { row.check() }
-
-    @Test func `a standby leader stays one from turn to turn`() {
-        var memory = RuleState()
-        memory.wasStandbyLeader()
-        let seen = Transcript.of(.standbyLeader, memory)
-        #expect(seen.turn.ruleState.role == .standbyLeader)
-        memory.recordJobEnd(.promote, .succeeded, at: .start, settings: ClusterSettings())
-        #expect(memory.role == .primary)
-    }
-
-    @Test func `nothing but logical slots is dropped because of the cluster's kind`() {
-        var cluster = Cluster.healthy
-        cluster.configuration = StoredConfiguration(
-            values: ["slots": ["l": ["type": "logical", "database": "d", "plugin": "p"], "q": ["type": "physical"]]],
-            version: KeyVersion(1))
-        var settings = ClusterSettings()
-        func wanted() -> DesiredSlots {
-            .compute(for: "alpha", tags: Tags(), isLeader: true, cluster: cluster, settings: settings)
-        }
-        #expect(wanted().logical.keys.contains("l") && wanted().physical["q"] != nil)
-        settings.standbyCluster = StandbyClusterSource(["host": "h"])
-        #expect(wanted().logical.isEmpty && wanted().physical["q"] != nil)
-    }
 }

@@ -204,8 +204,9 @@ struct ModelCluster {
         case .writeInitializeKey(let identifier): store.initialize = .done(identifier)
         case .registerNewDatabase(let identifier): (store.initialize, store.history) = (.done(identifier), nil)
         case .requestSwitchover(let candidate): change { $0.failover = .switchover(from: member.name, to: candidate) }
-        case .clearSyncKey: store.sync = .none
-        case .clearTimelineHistory: store.history = nil
+        case .resetKeysOfFormerRole(let keys):
+            if keys.sync { store.sync = .none }
+            if keys.history { store.history = nil }
         case .removeInitializeKey: store.initialize = .absent
         case .writeMissingDynamicConfiguration:
             store.configuration = StoredConfiguration(values: ["ttl": 30], version: KeyVersion(1))

@@ -5,7 +5,7 @@ import time
 
 from lab.wait import poll, wait_until
 
-from ..cluster import SCOPE, Cluster
+from ..cluster import SCOPE, Cluster, Result
 from ..cluster_setup import Setup
 from .registry import FAULT, OPERATOR, Context, action
 
@@ -37,6 +37,15 @@ def _promote(context: Context, cluster: Cluster) -> bool:
     return True
 
 
+def _checks_source(cluster: Cluster) -> bool:
+    """Patroni and earlier releases lack the option."""
+    return '--no-data-loss' in cluster.control(['promote-cluster', '--help']).output
+
+
+def _promote_without_loss(context: Context, cluster: Cluster) -> Result:
+    return cluster.control(['promote-cluster', SCOPE, '--no-data-loss'], timeout=_timeout(context))
+
+
 def _demote(context: Context, cluster: Cluster, source: Cluster) -> None:
     options = [f'--{name.replace("_", "-")}={value}' for name, value in source.as_source.items()]
     cluster.control(['demote-cluster', SCOPE, '--force', *options], timeout=_timeout(context))
@@ -54,6 +63,8 @@ def standby_drill(context: Context) -> None:
     context.span.target = ', '.join(node.name for node in standby.nodes)
     for node in standby.nodes:
         node.has_clients = False
+    if _checks_source(standby) and _promote_without_loss(context, standby).status == 0:
+        context.system.report('failed-promotion', '--no-data-loss accepted a source that was not demoted')
     if _promote(context, standby):
         time.sleep(min(context.seconds, 10))
     _demote(context, standby, source=context.cluster)
@@ -71,11 +82,14 @@ def site_switchover(context: Context) -> None:
         return all(position and position == positions[0] for position in positions)
 
     _demote(context, old, source=new)
-    if not poll(has_caught_up, _timeout(context), 0.5):
+    is_checked = _checks_source(new)
+    if not is_checked and not poll(has_caught_up, _timeout(context), 0.5):
         system.report('failed-promotion', 'the two clusters did not reach the same LSN after the demotion')
         _promote(context, old)
         return
     system.cluster, system.standby = new, old
+    if is_checked and (result := _promote_without_loss(context, new)).status != 0:
+        system.report('failed-promotion', f'--no-data-loss failed after the demotion: {result.output[-400:]}')
     if system.consumer:
         system.consumer.cluster = new
     _promote(context, new)

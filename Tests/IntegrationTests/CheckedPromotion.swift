@@ -1,0 +1,92 @@
+// `promote-cluster` compares the standby cluster with its source.
+
+import PatroniSupport
+import TestSupport
+import Testing
+
+extension IntegrationTests {
+    @Suite("Checked promotion") struct CheckedPromotion {
+        /// Runs `body` with a primary and a standby leader. The latter also lists a host that is down, and uses a slot that
+        /// the demotion drops.
+        private func withSites(_ body: (_ primary: TestMember, _ standby: TestMember) async throws -> Void) async throws
+        {
+            let ours = try await Lab.shared.value.ours
+            var options = ClusterOptions()
+            options.dynamic.append("slots: {site: {type: physical, cluster_type: primary}}")
+            try await TestCluster.with(.etcd3, members: [ours], options: options) { first in
+                let primary = try await first.waitForLeader()
+                try await primary.sql("CREATE TABLE t AS SELECT 1 AS n")
+                var options = options
+                (options.scope, options.prefix) = ("robin", "robin")
+                options.dynamic.append(
+                    "standby_cluster: {host: '127.0.0.1,127.0.0.1', primary_slot_name: site, "
+                        + "port: '\(TestPorts.next()),\(primary.postgresPort)'}")
+                let second = try await TestCluster.prepare(.etcd3, members: [ours], options: options)
+                try await second.run { second in
+                    try await start(second.members[0])
+                    try await body(primary, second.members[0])
+                }
+                try await Janitor.release(second.folder)
+            }
+        }
+
+        private func start(_ standby: TestMember) async throws {
+            try standby.start()
+            try await eventually("a standby leader") { try await standby.status(of: "/standby-leader") == 200 }
+            try await eventually("it follows the source") { try await standby.status(of: "/source") == 200 }
+        }
+
+        private func expectRefusal(by standby: TestMember, _ state: String) async throws {
+            #expect(try await standby.poll("/source").json["state"]?.string == state)
+            let result = try await standby.control("promote-cluster --force --no-data-loss")
+            #expect(!result.succeeded && "\(result)".contains("was not promoted"), "\(result)")
+        }
+
+        @Test func `a promotion without loss requires a demoted source, and waits for its WAL`() async throws {
+            try await withSites { primary, standby in
+                try await expectRefusal(by: standby, "writable")
+                try await primary.stop()
+                try await expectRefusal(by: standby, "unreachable")
+
+                // The standby leader's WAL now ends with a shutdown checkpoint that is not the last.
+                try await standby.stop()
+                try primary.start()
+                try await eventually("a commit") { try await primary.sql("UPDATE t SET n = 2") }
+                try await eventually("the demotion") {
+                    try await primary.control("demote-cluster --force --host 127.0.0.1 --port \(standby.postgresPort)")
+                        .succeeded
+                }
+                try await eventually("the slot is dropped") {
+                    try await primary.sql("SELECT count(*) FROM pg_replication_slots") == "0"
+                }
+                try await start(standby)
+
+                let result = try await standby.control("promote-cluster --no-data-loss")
+                #expect(result.succeeded && result.output.contains("No commit was lost."), "\(result)")
+                #expect(try await standby.sql("TABLE t") == "2")
+                try await standby.sql("UPDATE t SET n = 3")
+                try await eventually("the former primary replicates") { try await primary.sql("TABLE t") == "3" }
+            }
+        }
+
+        @Test func `a standby leader is rebuilt, even from a source without configuration files`() async throws {
+            try await withSites { primary, standby in
+                try await eventually("the lag metric") {
+                    try await standby.poll("/metrics").body.contains("\npatroni_source_lag_bytes{")
+                }
+                let (source, marker) = (primary.dataDirectory, standby.dataDirectory + "/marker")
+                _ = try await Shell.run("touch \(marker); rm \(source)/postgresql*.conf* \(source)/pg_*.conf*")
+                let result = try await standby.control("reinit robin \(standby.name) --force --wait")
+                #expect(result.succeeded, "\(result)")
+                try await primary.sql("UPDATE t SET n = 2")
+                try await eventually("it replicates again") { try await standby.sql("TABLE t") == "2" }
+                #expect(try await Shell.run("test ! -e \(marker)").succeeded)
+
+                try await primary.killNode()
+                #expect(try await standby.rest("POST", "/reinitialize", "{}").body.contains("not removing the data"))
+                let forced = try await standby.control("promote-cluster --force")
+                #expect(forced.succeeded && "\(forced)".contains("WARNING: The source is unreachable"), "\(forced)")
+            }
+        }
+    }
+}
