@@ -44,6 +44,8 @@ extension IntegrationTests {
                 try api.patch("pods", replica.name, ["spec": ["nodeName": "n1", "terminationGracePeriodSeconds": 14]])
                 try replica.start()
                 try await eventually("the replica is running") { try await replica.status(of: "/replica") == 200 }
+                // The agent reads its own pod in a later cycle.
+                try await steadily("it keeps running", for: .seconds(5)) { replica.isAgentRunning }
 
                 await api.freeze(node: 0)
                 async let exit: Void = replica.stop()

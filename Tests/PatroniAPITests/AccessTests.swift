@@ -20,7 +20,7 @@ import Testing
         let free = Route.table.filter { $0.method != "GET" && $0.access == .anybody }
         let asking = Route.table.filter { $0.method == "GET" && $0.access != .anybody }
         #expect(free.map(\.firstPathSegment) == ["mpp"])
-        #expect(asking.map(\.firstPathSegment) == ["report", "setting", "lost", "verify", "backup"])
+        #expect(asking.map(\.firstPathSegment) == ["report", "setting", "lost", "source", "verify", "backup"])
     }
 
     @Test func `each route wants the password that its entry says`() async throws {

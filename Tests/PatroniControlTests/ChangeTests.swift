@@ -182,6 +182,9 @@ private let scheduledSwitchover = FailoverRequest(leader: "alpha", candidate: ni
             membersAfterRequest: ["alpha": ["role": "standby_leader"]], replies: [(200, "")],
             requests: [#"alpha PATCH /config {"standby_cluster":{"host":"h","restore_command":"r"}}"#],
             output: topology + "TIME cluster is successfully demoted\n"),
+        ChangeScenario(
+            command: "demote-cluster --force --host h", configuration: ["pause": true],
+            error: "Cluster is in maintenance mode, demotion is not possible. HINT: Run \"patronictl resume\" first."),
         ChangeScenario(command: "promote-cluster", error: "Cluster is already in the required state"),
         ChangeScenario(
             command: "promote-cluster", typed: ["y"], members: ["alpha": ["role": "standby_leader"]],

@@ -20,7 +20,7 @@ extension Assessment {
         let candidates = outage == nil ? candidateProblems : []
         let all =
             clusterWideProblems + replicaProblems + candidates + reachableMembers.flatMap(reportedProblems)
-            + unreadyNodeProblems + componentProblems + pendingRestartProblems
+            + sourceProblems + unreadyNodeProblems + componentProblems + pendingRestartProblems
         return all.filter { $0.severity != .info } + all.filter { $0.severity == .info }
     }
 

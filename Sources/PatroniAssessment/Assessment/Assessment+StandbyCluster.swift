@@ -18,7 +18,18 @@ extension Assessment {
             "\(leader.name) delays its replay (recovery_min_apply_delay = \($0)). After an interruption, it receives WAL "
                 + "again only when it has replayed its local WAL"
         }
-        return [source?.summary, delay].compactMap(\.self)
+        return [source?.summary ?? "The lag behind the source is not known yet", delay].compactMap(\.self)
+    }
+
+    /// A WAL receiver detects a lost connection only after `wal_receiver_timeout`.
+    var sourceProblems: [ClusterProblem] {
+        guard let source, source.state == .unreachable, outage == nil else { return [] }
+        return [
+            ClusterProblem(
+                .checkFailed, on: standbyLeader?.name,
+                message: "Could not query the source: \(source.errors.joined(separator: "; "))".withFullStop,
+                advice: "Check the other site and the network connection to it.")
+        ]
     }
 
     /// The headline if the standby leader needs a reinitialization, or is being reinitialized.

@@ -106,7 +106,12 @@ package struct FailureReadiness: Sendable, Hashable {
         }
         for problem in clusterProblems where problem.severity != .info {
             let isUnknown = problem.code == .memberUnreachable || problem.severity == .unknown
-            let isFailure = !isUnknown && (problem.isSevere || Self.codesOfLostRedundancy.contains(problem.code))
+            // Without the DCS, a replica cannot find the leader.
+            let isIsolated =
+                problem.code == .notStreaming
+                && assessment.members.contains { $0.name == problem.member && assessment.hasLostDCS($0) }
+            let isFailure =
+                !isUnknown && (problem.isSevere || isIsolated || Self.codesOfLostRedundancy.contains(problem.code))
             if isFailure { verdict = .notReady } else if isUnknown, verdict == .ready { verdict = .unknown }
             if isFailure || isUnknown, currentProblem == nil {
                 currentProblem = Problem(cause: .currentState, text: problem.message, advice: problem.advice)

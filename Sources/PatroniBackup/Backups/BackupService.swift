@@ -58,6 +58,7 @@ package actor BackupService {
             let member = await readConfiguration()
             update(member)
             await checkArchiver(member)
+            await suspendArchivingIfDemoted(member)
             await checkForCopy(member)
             await time.sleep(until: time.now + Self.pollInterval)
         }
@@ -136,6 +137,20 @@ package actor BackupService {
             nextRepositoryCheck = time.now
         }
         observed.primary = primary
+    }
+
+    /// The other site can take over the stanza, and the promotion in a drill must not archive into it. PostgreSQL archives
+    /// immediately after a promotion, so the suspension starts as soon as the demotion has archived its last segment.
+    private func suspendArchivingIfDemoted(_ member: AgentConfiguration) async {
+        let snapshot = status.current
+        guard snapshot.settings.isStandbyCluster, snapshot.server.running?.standby != nil,
+            assignment?.role == .suspended,
+            let settings = member.backup.shared, settings.repository != nil
+        else { return }
+        do throws(BackupError) {
+            try await StanzaOwnership(stanza: MemberStanza(settings, of: member), id: member.backup.ownerID)
+                .suspendArchiving()
+        } catch { observed.repositoryError = error }
     }
 
     private func checkForCopy(_ member: AgentConfiguration) async {

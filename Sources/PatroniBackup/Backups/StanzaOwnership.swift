@@ -63,7 +63,8 @@ struct StanzaOwnership: Sendable {
         try await stanza.writeConfigurationFile()
     }
 
-    private func suspendArchiving() async throws(BackupError) {
+    /// Lasts until ``verify(_:)`` succeeds.
+    func suspendArchiving() async throws(BackupError) {
         try await changeStopFile { [stopFile] () throws(FileError) in
             if FileReading.exists(stopFile) { return }
             try FileTree.create(stopFile.parent)

@@ -28,6 +28,11 @@ struct ClusterRoleChange: ClusterChange {
         let noun = isDemotion ? "demotion" : "promotion"
         if view.leaderName == nil { throw .failed("Cluster has no leader, \(noun) is not possible") }
         if view.cluster.leaderMember?.role == leaderRole { throw .failed("Cluster is already in the required state") }
+        // The change would take effect only at "resume", without a check of the source.
+        if view.settings.isPaused {
+            throw .failed(
+                "Cluster is in maintenance mode, \(noun) is not possible. HINT: Run \"patronictl resume\" first.")
+        }
         session.terminal.printLine("Current cluster topology")
         session.showMembers(view)
         if !isDemotion { try await checkSource(session) }

@@ -40,7 +40,9 @@ struct LostTransactionReport {
     /// failover yet.
     mutating func checkForOngoingFailover(leader: Member?) {
         guard let leader else { return errors.append("The cluster has no leader, so a failover might be in progress.") }
-        let isPromoted = leader.role == .primary || leader.role == .standbyLeader
+        // A standby leader follows timelines that its own cluster does not record.
+        if leader.role == .standbyLeader { return }
+        let isPromoted = leader.role == .primary
         let recorded = TimelineHistory(rows: history).current
         guard !isPromoted || leader.timeline.map({ $0 > recorded }) == true else { return }
         errors.append("The promotion of \(leader.name) is still in progress, or is not yet in the timeline history.")

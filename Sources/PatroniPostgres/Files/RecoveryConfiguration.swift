@@ -27,6 +27,13 @@ package struct RecoverySettings: Sendable, Hashable {
     static let standbyLeaderParameter = "patroni.standby_leader"
 }
 
+/// The host of a standby cluster's source that comes first in `primary_conninfo`.
+struct SelectedSource: Sendable, Hashable {
+    var address: ServerAddress
+    var isPrimary: Bool
+    var lacksSlot = false
+}
+
 /// Builds and renders recovery settings.
 enum RecoveryConfiguration {
     /// Returns settings to replicate from `endpoint` through this member's slot, or from no server if `endpoint` is nil

@@ -17,10 +17,13 @@ struct ReplicationManager {
     private let time: any TimeSource
     private let log: Logger
     private let controller: PostmasterController
+    private let slots: SlotManager
     private let rebuilder: any ReplicaRebuilding
     private let snapshotWait: SnapshotWaitProbe
 
-    init(_ base: BaseComponents, controller: PostmasterController, rebuilder: any ReplicaRebuilding) {
+    init(_ base: BaseComponents, controller: PostmasterController, slots: SlotManager, rebuilder: any ReplicaRebuilding)
+    {
+        self.slots = slots
         instance = base.instance
         tracker = base.tracker
         connections = base.connections
@@ -37,6 +40,7 @@ struct ReplicationManager {
     /// (HA-254, HA-260).
     func compareRecoverySettings(with upstream: Upstream, by deadline: Moment) async -> RecoverySettingsStatus {
         guard let server = try? await instance.server() else { return .upToDate }
+        if !slots.abandonedSlots(following: upstream).isEmpty { return .needsRestart }
         let desired = writer.recoverySettings(for: upstream, server)
         if let recovery = writer.writtenRecoverySettings {
             // Before PostgreSQL 14, a change of restore_command requires a restart (HA-256).
@@ -76,6 +80,7 @@ struct ReplicationManager {
             return
         }
         try await controller.stop(.fast, by: nil)
+        await slots.removeAbandonedSlots(following: upstream)
         try await controller.start(.standby(upstream), timeout: instance.settings.startTimeout)
     }
 

@@ -33,7 +33,11 @@ final class SourceMonitor {
 
     /// Checks the source in the background, unless the server is streaming from the host that it should prefer.
     func record(_ status: ServerStatus) {
-        if exchange(&wasStandbyLeader, with: source != nil), !base.instance.cluster.isStandbyCluster { logPromotion() }
+        if exchange(&wasStandbyLeader, with: source != nil), !base.instance.cluster.isStandbyCluster {
+            logPromotion()
+            // The promotion can be delayed, and the other site must not take this cluster for demoted in the meantime.
+            Task { await base.writer.writeAndReload() }
+        }
         guard source != nil, status != .stopped else {
             (last, previousBest) = (nil, nil)
             return base.writer.select(nil)
@@ -43,11 +47,11 @@ final class SourceMonitor {
         refresh(ifOlderThan: base.instance.cluster.loopWait / 2)
     }
 
-    /// Returns a report of the last few seconds, or nil if there is none within a second.
+    /// Returns a report of the last few seconds, or nil if there is none within the time of the other health checks.
     func recentReport() async -> SourceReport? {
         guard source != nil else { return nil }
         refresh(ifOlderThan: Self.lifetime)
-        _ = await backgroundCheck?.value(by: time.now + .seconds(1), time: time)
+        _ = await backgroundCheck?.value(by: time.now + .milliseconds(1700), time: time)
         return currentReport
     }
 
@@ -180,11 +184,4 @@ final class SourceMonitor {
         }
         return false
     }
-}
-
-/// The host of a standby cluster's source that comes first in `primary_conninfo`.
-struct SelectedSource: Sendable, Hashable {
-    var address: ServerAddress
-    var isPrimary: Bool
-    var lacksSlot = false
 }

@@ -38,7 +38,7 @@ package struct LocalDatabase: Sendable {
             rebuilder: rebuilder)
         server = ManagedServer(
             monitor: monitor, postmaster: postmaster, configuration: configuration,
-            replication: ReplicationManager(base, controller: postmaster, rebuilder: rebuilder),
+            replication: ReplicationManager(base, controller: postmaster, slots: slots, rebuilder: rebuilder),
             synchronousCommit: synchronous, slots: slots,
             rewinder: rewinder,
             bootstrapper: Bootstrapper(

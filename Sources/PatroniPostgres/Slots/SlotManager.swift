@@ -7,6 +7,7 @@ import PatroniHA
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 
 @PostgresActor
 final class SlotManager {
@@ -32,6 +33,8 @@ final class SlotManager {
     private(set) var slotsWithoutPosition: [String] = []
     /// See ``ServerDiagnosticConditions/failoverSlots``.
     private(set) var failoverSlots: [String] = []
+    /// The failover slots that PostgreSQL has synchronized to this replica.
+    private var synchronizedSlots: [String] = []
     /// The permanent logical slots of this member. A slot is copied only if it matches its definition here (HA-274).
     private var configuredLogicalSlots: [String: LogicalSlot] = [:]
     private var unmanagedSlots = UnmanagedSlots()
@@ -83,6 +86,8 @@ final class SlotManager {
                     updateHistory: { await self.updateHistory(with: $0, isPrimary: $1, plan, desired) })
             }
             slotLSNs = round.slotLSNs
+            synchronizedSlots = round.existing.filter { !round.isPrimary && $0.isFailover && !$0.isActive }.map(\.name)
+                .filter { !round.staleFailoverSlots.contains($0) }
             // Publish a change immediately, so that the replicas record it before a failover.
             if exchange(&slotsWithoutPosition, with: round.slotsWithoutPosition) != slotsWithoutPosition {
                 changes.yield()
@@ -258,6 +263,26 @@ final class SlotManager {
         for slot in try await SlotReconciler.dropUnsynchronizedSlots(names, connection, by: deadline) {
             log.warning("dropped failover slot \"\(slot)\" because the primary has moved to the other site")
         }
+    }
+
+    /// The synchronized slots that would retain WAL without a limit, because PostgreSQL does not synchronize from a standby
+    /// leader. It does not allow dropping them either, so their removal requires a restart.
+    func abandonedSlots(following upstream: Upstream) -> [String] {
+        instance.cluster.isStandbyCluster && upstream.member?.role == .standbyLeader ? synchronizedSlots : []
+    }
+
+    /// PostgreSQL must be stopped. It deletes a slot directory with the suffix `.tmp` at its next start.
+    func removeAbandonedSlots(following upstream: Upstream) async {
+        let directory = instance.settings.dataDirectory.appending("pg_replslot")
+        for name in abandonedSlots(following: upstream) {
+            log.warning("removing failover slot \"\(name)\", which cannot be synchronized from a standby leader")
+            do throws(FileError) {
+                try await offPool { () throws(FileError) in
+                    try DurableFile.move(directory.appending(name), to: directory.appending(name + ".tmp"))
+                }
+            } catch { log.error("\(error)") }
+        }
+        synchronizedSlots = []
     }
 
     // MARK: copying

@@ -89,7 +89,7 @@ struct LocalMember: Sendable {
         var problem = "the REST API is not responding"
         while time.now < deadline, failures.count < 4 {
             let status = await fetchRESTResource("patroni", of: own)
-            if status?["replication_state"] == "streaming" { return "is streaming from the primary" }
+            if status?["replication_state"] == "streaming" { return "is streaming from the leader" }
             if status?["role"] == "primary", status?["cluster_unlocked"] != true,
                 (try? await client.send(.get, to: own, "writes", by: time.now + .seconds(10)))?.isSuccess == true
             {

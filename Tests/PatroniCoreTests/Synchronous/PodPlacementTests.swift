@@ -82,6 +82,17 @@ import Testing
         #expect(readiness.currentProblem?.advice.hasPrefix("Restore the connection between pg1 and the DCS.") == true)
     }
 
+    @Test func `a cluster is not ready while a replica neither streams nor reaches the DCS`() {
+        var facts = Scene.healthy
+        facts.cluster.change("pg3") { $0.replicationState = nil }
+        for (isIsolated, verdict) in [(false, FailureReadiness.Verdict.ready), (true, .notReady)] {
+            if isIsolated { facts.set("pg3", "dcs_last_seen", 1) }
+            var readiness = FailureReadiness(.healthy, FailureBudget())
+            readiness.apply(Assessment(facts), at: .noon)
+            #expect(readiness.verdict == verdict)
+        }
+    }
+
     @Test func `a node that is not ready is a problem`() {
         var facts = Scene.healthy
         facts.cluster.placePods(unready: ["pg1"])

@@ -1,0 +1,71 @@
+// What a cluster gives up when it becomes a standby cluster.
+
+import TestSupport
+import Testing
+
+extension IntegrationTests {
+    @Suite("A demoted cluster") struct DemotedCluster {
+        private static let demotion = "demote-cluster --force --restore-command false"
+
+        @Test func `archiving is suspended until the owner of the stanza is verified again`() async throws {
+            var options = ClusterOptions()
+            options.dynamicPostgres = ["parameters: {archive_mode: 'on'}"]
+            try await TestCluster.with(.embedded, members: [try await Lab.shared.value.ours], options: options) {
+                cluster in
+                let member = try await cluster.waitForLeader()
+                try #require(
+                    try await member.control("backup setup --force --repo \(member.folder)/repository").succeeded)
+                try #require(try await member.control(Self.demotion).succeeded)
+                try await eventually("pgBackRest is stopped", within: .seconds(30)) {
+                    try await Shell.run("test -e \(member.dataDirectory).pgbackrest/lock/*.stop").succeeded
+                }
+                try #require(try await member.control("promote-cluster --force").succeeded)
+                try await eventually("a backup", within: .seconds(120)) { try await member.control("backup").succeeded }
+                try await eventually("the history files of the skipped timelines are archived", within: .seconds(120)) {
+                    try await Shell.run("test -e \(member.folder)/repository/archive/*/*/00000002.history").succeeded
+                }
+            }
+        }
+
+        @Test func `a cluster with a pending promotion no longer confirms its demotion`() async throws {
+            try await TestCluster.with(.embedded, members: [try await Lab.shared.value.ours]) { cluster in
+                let member = try await cluster.waitForLeader()
+                try #require(try await member.control(Self.demotion).succeeded)
+                #expect(try await member.sql("SHOW patroni.standby_leader") == "on")
+                try #require(try await member.control("pause --wait").succeeded)
+                let edit = try await member.control("edit-config --force -s standby_cluster=null")
+                #expect("\(edit)".contains("WARNING: This change promotes"), "\(edit)")
+                try await eventually("the parameter is reset", within: .seconds(30)) {
+                    try await member.sql("SELECT current_setting('patroni.standby_leader', true) IS DISTINCT FROM 'on'")
+                        == "t"
+                }
+            }
+        }
+
+        @Test func `a replica removes the failover slots that it can no longer synchronize`() async throws {
+            var options = ClusterOptions()
+            options.postgresPrograms = try await UpgradeScenario.programs(17)
+            // With archiving, the primary keeps the leader lock.
+            options.dynamicPostgres = [
+                "parameters: {wal_level: logical, sync_replication_slots: 'on', hot_standby_feedback: 'on', "
+                    + "archive_mode: 'on', archive_command: 'true'}"
+            ]
+            let ours = try await Lab.shared.value.ours
+            try await TestCluster.with(.embedded, members: [ours, ours], options: options) { cluster in
+                let leader = try await cluster.waitForLeader()
+                let replica = try #require(try await cluster.replicas().first)
+                let slots = "SELECT count(*) FROM pg_replication_slots WHERE failover AND NOT temporary"
+                try await leader.sql(
+                    "SELECT pg_create_logical_replication_slot('cdc', 'test_decoding', failover => true)")
+                try await eventually("the slot is synchronized", within: .seconds(120)) {
+                    try await leader.sql("SELECT pg_log_standby_snapshot(), txid_current()")
+                    try await leader.sql("SELECT pg_logical_slot_get_changes('cdc', NULL, NULL)")
+                    return try await replica.sql(slots) == "1"
+                }
+                try #require(try await leader.control(Self.demotion).succeeded)
+                try await eventually("the copy is removed") { try await replica.sql(slots) == "0" }
+                #expect(try await leader.sql(slots) == "1", "no other site has been promoted")
+            }
+        }
+    }
+}
