@@ -15,6 +15,8 @@ extension IntegrationTests {
                 let member = try await cluster.waitForLeader()
                 try #require(
                     try await member.control("backup setup --force --repo \(member.folder)/repository").succeeded)
+                let time = try await member.sql("SELECT clock_timestamp() FROM pg_sleep(1)")
+                try await member.sql("CREATE TABLE t ()")
                 try #require(try await member.control(Self.demotion).succeeded)
                 try await eventually("pgBackRest is stopped", within: .seconds(30)) {
                     try await Shell.run("test -e \(member.dataDirectory).pgbackrest/lock/*.stop").succeeded
@@ -24,6 +26,16 @@ extension IntegrationTests {
                 try await eventually("the history files of the skipped timelines are archived", within: .seconds(120)) {
                     try await Shell.run("test -e \(member.folder)/repository/archive/*/*/00000002.history").succeeded
                 }
+
+                // A stray segment of a skipped timeline, as a drill can leave it, does not hide the earlier backup.
+                try await UpgradeScenario.shell(
+                    on: member,
+                    """
+                    cd repository/archive/*/*-1 && mkdir 0000000200000000 && file=$(ls 0000000100000000 | tail -n 1) &&
+                    cp 0000000100000000/$file 0000000200000000/00000002${file#00000001}
+                    """)
+                let check = try await member.control("restore --check --to '\(time)'")
+                #expect(check.succeeded, "\(check)")
             }
         }
 

@@ -2,6 +2,7 @@
 
 import PatroniClusterModel
 import PatroniPlatform
+import PatroniPostgres
 import PatroniSupport
 import PatroniWAL
 import SystemPackage
@@ -28,6 +29,8 @@ struct RecoveryPlanner {
             var history = ancestors[timeline]
             if history == nil, archive.historyFiles.contains(timeline) {
                 history = try await repository.history(of: timeline, in: database)
+                // pg_rewind can leave a segment of a drill, which a later primary archives.
+                if history.map(SkippedTimelines.isPlaceholder) == true { continue }
             }
             // A timeline that began before archiving was enabled has no history file. Its ancestors are not needed.
             let rows = history?.rows ?? []

@@ -12,6 +12,7 @@ struct SourceCheck {
 
     private var report: SourceReport?
     private var failure = "the cluster has no leader"
+    private let isDelayed: Bool
 
     /// The end of the source's WAL, if the standby leader has all of it.
     var finalLSN: LSN? { report.flatMap { $0.isPromotionLossless ? $0.received : nil } }
@@ -19,11 +20,13 @@ struct SourceCheck {
     /// What a promotion might lose, or nil if it loses nothing.
     var risk: String? {
         guard let report else { return "Could not check the source, so a promotion might lose commits: \(failure)." }
-        return report.promotionRisk.map { $0 + report.errors.map { "\n  " + $0.escapedForDisplay }.joined() }
+        let hint = isDelayed && report.lag != .zero ? " HINT: recovery_min_apply_delay can keep WAL from arriving." : ""
+        return report.promotionRisk.map { $0 + hint + report.errors.map { "\n  " + $0.escapedForDisplay }.joined() }
     }
 
     /// Queries the standby leader once.
     init(of view: ClusterView, _ session: ControlSession) async {
+        isDelayed = view.settings.standbyCluster?.recoveryMinApplyDelay != nil
         guard let leader = view.cluster.leaderMember else { return }
         do throws(HTTPFailure) {
             let response = try await session.send(.get, "source", to: leader, within: .seconds(15))
@@ -41,7 +44,6 @@ struct SourceCheck {
     static func afterCatchingUp(in view: ClusterView, _ session: ControlSession) async -> SourceCheck {
         // The agent changes the host from which it streams at most once in `loop_wait`.
         let stallTimeout = view.settings.loopWait * 2 + .seconds(5)
-        let isDelayed = view.settings.standbyCluster?.recoveryMinApplyDelay != nil
         var target: (state: SourceReport.State, lsn: Int64)?
         var previous: SourceReport?
         var (progressAt, nextMessageAt) = (session.time.now, session.time.now)
@@ -56,7 +58,7 @@ struct SourceCheck {
             }
             let isBehind = report.received.number < target?.lsn ?? 0
             let hasAdvanced =
-                report.received != previous?.received || !isDelayed && report.replayed != previous?.replayed
+                report.received != previous?.received || !check.isDelayed && report.replayed != previous?.replayed
             if isBehind, hasAdvanced, report.state == .demoted { progressAt = now }
             if now - progressAt > (isBehind ? stallTimeout : confirmationTimeout) { return check }
             if isBehind, now >= nextMessageAt {

@@ -57,7 +57,7 @@ package struct SourceReport: Sendable, Hashable, Codable {
     package var summary: String {
         let source = host.map { "The source \($0)" } ?? "The source"
         let distance =
-            lag.map { "the lag behind it is \($0.humanReadable)" } ?? "its timeline history differs from the local one"
+            lag.map { "the lag behind it is \($0.humanReadable)" } ?? "its timeline does not contain the local WAL"
         return switch state {
         case .writable: "\(source) is accepting writes, and \(distance)"
         case .demoted: "\(source) is a standby leader, and \(distance)"

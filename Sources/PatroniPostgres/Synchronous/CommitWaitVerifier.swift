@@ -47,9 +47,15 @@ struct CommitWaitVerifier {
             throw JobFailure("could not query PostgreSQL to verify that commits are synchronous")
         }
         if row.bool("is_standby") { return try await verifyCheckpointerHasReloaded(by: deadline) }
-        guard let session = try? await connections.openSuperuserConnection(by: attemptDeadline),
-            await detectWaitingCommit(on: session, by: attemptDeadline)
-        else { throw Self.checkpointerBusyFailure }
+        // A waiting commit blocks its session, so the shared one is used only if a login is rejected or slow.
+        var session = try? await connections.openSuperuserConnection(by: attemptDeadline)
+        if session == nil { session = try? await connections.maintenanceConnection(by: attemptDeadline) }
+        guard let session else {
+            throw JobFailure("could not connect to PostgreSQL to verify that commits are synchronous")
+        }
+        guard await detectWaitingCommit(on: session, by: min(deadline, time.now + Self.attemptTimeout)) else {
+            throw Self.checkpointerBusyFailure
+        }
     }
 
     /// Waits until a new session shows `names` as `synchronous_standby_names`, which proves that every server process
