@@ -64,8 +64,49 @@ extension IntegrationTests {
                 let result = try await standby.control("promote-cluster --no-data-loss")
                 #expect(result.succeeded && result.output.contains("No commit was lost."), "\(result)")
                 #expect(try await standby.sql("TABLE t") == "2")
+                #expect(try await !standby.control("show-config").output.contains("promotion_target"))
                 try await standby.sql("UPDATE t SET n = 3")
                 try await eventually("the former primary replicates") { try await primary.sql("TABLE t") == "3" }
+            }
+        }
+
+        @Test func `if the leader fails after the check, a lagging replica is not promoted`() async throws {
+            let ours = try await Lab.shared.value.ours
+            try await TestCluster.with(.etcd3, members: [ours]) { first in
+                let primary = try await first.waitForLeader()
+                var options = ClusterOptions()
+                (options.scope, options.prefix) = ("robin", "robin")
+                options.dynamic.append("standby_cluster: {host: 127.0.0.1, port: \(primary.postgresPort)}")
+                options.postgres = ["pre_promote: /bin/sh -c 'test ! -e hold || { touch held; sleep 10; }'"]
+                let second = try await TestCluster.prepare(.etcd3, members: [ours, ours], options: options)
+                try await second.run { second in
+                    let (leader, replica) = (second.members[0], second.members[1])
+                    try await start(leader)
+                    try replica.start()
+                    try await eventually("a replica") { try await replica.status(of: "/replica") == 200 }
+                    try await replica.stop()
+                    try await primary.sql("CREATE TABLE t AS SELECT 1 AS n")
+                    let demotion = "demote-cluster --force --host 127.0.0.1 --port \(leader.postgresPort)"
+                    try #require(try await primary.control(demotion).succeeded)
+
+                    try await Shell.check("touch \(leader.folder)/hold")
+                    let promotion = Task { try await leader.control("promote-cluster --no-data-loss").succeeded }
+                    try await eventually("the promotion begins") {
+                        try await Shell.run("test -e \(leader.folder)/held").succeeded
+                    }
+                    try await leader.killNode()
+                    try replica.start()
+                    #expect(try await !promotion.value)
+                    try await eventually("the refusal") { await replica.logged("lacks WAL of the demoted source") }
+
+                    let source = "-s standby_cluster.host=127.0.0.1 -s standby_cluster.port=\(primary.postgresPort)"
+                    try #require(try await replica.control("edit-config --force \(source)").succeeded)
+                    try await eventually("the second promotion") {
+                        try await replica.control("promote-cluster --no-data-loss").succeeded
+                    }
+                    #expect(try await replica.sql("TABLE t") == "1")
+                }
+                try await Janitor.release(second.folder)
             }
         }
 

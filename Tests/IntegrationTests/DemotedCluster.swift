@@ -1,5 +1,6 @@
 // What a cluster gives up when it becomes a standby cluster.
 
+import Glibc
 import TestSupport
 import Testing
 
@@ -39,18 +40,35 @@ extension IntegrationTests {
             }
         }
 
+        private func waitUntil(_ member: TestMember, confirmsDemotion: Bool) async throws {
+            try await eventually("the confirmation is \(confirmsDemotion)", within: .seconds(30)) {
+                try await member.sql("SELECT current_setting('patroni.standby_leader', true) IS DISTINCT FROM 'on'")
+                    == (confirmsDemotion ? "f" : "t")
+            }
+        }
+
         @Test func `a cluster with a pending promotion no longer confirms its demotion`() async throws {
             try await TestCluster.with(.embedded, members: [try await Lab.shared.value.ours]) { cluster in
                 let member = try await cluster.waitForLeader()
                 try #require(try await member.control(Self.demotion).succeeded)
-                #expect(try await member.sql("SHOW patroni.standby_leader") == "on")
+                try await waitUntil(member, confirmsDemotion: true)
                 try #require(try await member.control("pause --wait").succeeded)
                 let edit = try await member.control("edit-config --force -s standby_cluster=null")
                 #expect("\(edit)".contains("WARNING: This change promotes"), "\(edit)")
-                try await eventually("the parameter is reset", within: .seconds(30)) {
-                    try await member.sql("SELECT current_setting('patroni.standby_leader', true) IS DISTINCT FROM 'on'")
-                        == "t"
-                }
+                try await waitUntil(member, confirmsDemotion: false)
+            }
+        }
+
+        @Test func `a standby leader does not confirm the demotion while it cannot reach the DCS`() async throws {
+            try await TestCluster.with(.etcd3, members: [try await Lab.shared.value.ours]) { cluster in
+                let member = try await cluster.waitForLeader()
+                try #require(try await member.control(Self.demotion).succeeded)
+                try await waitUntil(member, confirmsDemotion: true)
+                cluster.etcd?.daemon.send(SIGSTOP)
+                defer { cluster.etcd?.daemon.send(SIGCONT) }
+                try await waitUntil(member, confirmsDemotion: false)
+                cluster.etcd?.daemon.send(SIGCONT)
+                try await waitUntil(member, confirmsDemotion: true)
             }
         }
 

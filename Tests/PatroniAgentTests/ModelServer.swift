@@ -304,6 +304,7 @@ actor ModelServer: AllServerCapabilities {
         control == .shutDown ? checkpoint : nil
     }
     func setStandbyLeader(_ isStandbyLeader: Bool) async {}
+    func setConfirmsDemotion(_ confirmsDemotion: Bool) async {}
     func apply(_ settings: PostgresSettings, cluster: ClusterSettings, force: Bool) async {}
     func reconcileSlots(_ wanted: SlotRequirements, by deadline: Moment) async {}
     func history(of timeline: Timeline, by deadline: Moment) async -> TimelineHistory? { nil }

@@ -185,6 +185,14 @@ private let scheduledSwitchover = FailoverRequest(leader: "alpha", candidate: ni
         ChangeScenario(
             command: "demote-cluster --force --host h", configuration: ["pause": true],
             error: "Cluster is in maintenance mode, demotion is not possible. HINT: Run \"patronictl resume\" first."),
+        ChangeScenario(
+            command: "demote-cluster --force --host h",
+            membersAfterRequest: ["alpha": ["role": "demoted", "state": "stopped"]],
+            replies: [(200, "")],
+            pages: ["alpha GET /why": [["trouble": "diverged", "trouble_details": ["needs_reinit": true]]]],
+            requests: [#"alpha PATCH /config {"standby_cluster":{"host":"h"}}"#],
+            output: topology + "TIME cluster is unlocked: False, leader role: demoted, leader state: stopped\n",
+            error: "The cluster is demoted, but member \"alpha\" cannot replicate: diverged"),
         ChangeScenario(command: "promote-cluster", error: "Cluster is already in the required state"),
         ChangeScenario(
             command: "promote-cluster", typed: ["y"], members: ["alpha": ["role": "standby_leader"]],

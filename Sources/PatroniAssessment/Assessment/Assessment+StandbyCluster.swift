@@ -23,11 +23,17 @@ extension Assessment {
 
     /// A WAL receiver detects a lost connection only after `wal_receiver_timeout`.
     var sourceProblems: [ClusterProblem] {
-        guard let source, source.state == .unreachable, outage == nil else { return [] }
+        guard let source, outage == nil,
+            source.state == .unreachable || source.state == .readOnly && source.endsWithShutdown
+        else { return [] }
+        let message =
+            source.state == .unreachable
+            ? "Could not query the source: \(source.errors.joined(separator: "; "))"
+            : "The source's primary has shut down, and no host in standby_cluster.host is its leader"
         return [
             ClusterProblem(
                 .checkFailed, on: standbyLeader?.name,
-                message: "Could not query the source: \(source.errors.joined(separator: "; "))".withFullStop,
+                message: message.withFullStop,
                 advice: "Check the other site and the network connection to it.")
         ]
     }

@@ -19,6 +19,6 @@ extension Schema {
             \.path)
             + Array(legacyDynamicNames.values) + [
                 "permanent_replication_slots", "permanent_slots", UnconfirmedConfigurationChange.key,
-                RotationRecord.key, BackupSettings.ownerKey,
+                RotationRecord.key, BackupSettings.ownerKey, PromotionTarget.key,
             ])
 }

@@ -1,6 +1,7 @@
 // The change that `demote-cluster` and `promote-cluster` plan: setting or removing `standby_cluster` (CTL-075).
 
 import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
@@ -11,7 +12,7 @@ struct ClusterRoleChange: ClusterChange {
     let section: JSON
     private let requiresNoLoss: Bool
     /// The end of the source's WAL, if the leader was verified to have all of it.
-    private var finalLSN: LSN?
+    private var target: PromotionTarget?
 
     private var isDemotion: Bool { !section.isNull }
     private var leaderRole: MemberRole { isDemotion ? .standbyLeader : .primary }
@@ -39,18 +40,21 @@ struct ClusterRoleChange: ClusterChange {
         if requiresNoLoss || dialogue.isForced { return }
         let question = "Are you sure you want to \(verb) \(view.scope) cluster?"
         try await dialogue.confirm(question, else: "Aborted cluster \(noun)")
-        guard finalLSN != nil else { return }
+        guard target != nil else { return }
         // The source can have been promoted again while the prompt was open.
         try await checkSource(session)
-        if finalLSN == nil { try await dialogue.confirm(question, else: "Aborted cluster \(noun)") }
+        if target == nil { try await dialogue.confirm(question, else: "Aborted cluster \(noun)") }
     }
 
     private mutating func checkSource(_ session: ControlSession) async throws(ControlError) {
         let check = await SourceCheck.afterCatchingUp(in: view, session)
-        if let lsn = check.finalLSN, lsn != finalLSN {
+        if let lsn = check.target?.lsn, lsn != target?.lsn {
             session.terminal.printLine("The source is demoted, and all of its WAL has arrived (up to \(lsn)).")
+            if !check.hostErrors.isEmpty {
+                session.terminal.printError("WARNING: Some of the source's hosts were not checked:\(check.hostErrors)")
+            }
         }
-        finalLSN = check.finalLSN
+        target = check.target
         guard let risk = check.risk else { return }
         if requiresNoLoss { throw .failed("The cluster was not promoted. \(risk)") }
         session.terminal.printError("WARNING: \(risk)")
@@ -58,36 +62,64 @@ struct ClusterRoleChange: ClusterChange {
 
     /// The leader can change between the check and the promotion.
     private func reportLoss(in promoted: Cluster, _ session: ControlSession) throws(ControlError) {
-        guard let finalLSN else { return }
+        guard let target else { return }
         if promoted.leaderName == view.leaderName { return session.terminal.printLine("No commit was lost.") }
         let text = """
             The leader changed during the promotion. Commits were lost if "patronictl history" shows a promotion \
-            before LSN \(finalLSN.number).
+            before LSN \(target.lsn.number).
             """
         if requiresNoLoss { throw .failed(text) }
         session.terminal.printError("WARNING: \(text)")
     }
 
     func firstStep(for member: Member, _ session: ControlSession) -> ChangeStep {
-        .send(MemberRequest(method: .patch, endpoint: "config", body: ["standby_cluster": section]))
+        var body: JSONObject = ["standby_cluster": section]
+        if view.cluster.configuration?.values[PromotionTarget.key] != nil { body[PromotionTarget.key] = JSON.null }
+        if requiresNoLoss, let target { body[PromotionTarget.key] = target.json }
+        return .send(MemberRequest(method: .patch, endpoint: "config", body: body))
     }
 
     func step(after reply: Reply, _ session: ControlSession) async throws(ControlError) -> ChangeStep {
         guard reply.status == 200 else { throw error(because: "/config PATCH \(reply.details)") }
-        // Writes are unavailable between the two commands of a site switchover, so the result is polled frequently.
-        var nextMessageAt = session.time.now
-        let last = try await session.poll(view, every: .milliseconds(200)) { cluster in
-            guard let progress = progress(of: cluster) else { return true }
-            if session.time.now >= nextMessageAt {
-                session.printTimestamped(progress, digits: 0)
-                nextMessageAt = session.time.now + .seconds(1)
-            }
-            return false
+        let last = try await waitForCompletion(session)
+        if requiresNoLoss, let leader = last.cluster.leaderMember {
+            _ = try? await session.send(.patch, "config", to: leader, body: [PromotionTarget.key: .null])
         }
         session.printTimestamped("cluster is successfully \(verb)d", digits: 0)
         session.showMembers(last)
         try reportLoss(in: last.cluster, session)
         return .finish
+    }
+
+    /// Writes are unavailable between the two commands of a site switchover, so the result is polled frequently.
+    private func waitForCompletion(_ session: ControlSession) async throws(ControlError) -> ClusterView {
+        var nextMessageAt = session.time.now
+        while true {
+            let current = try await session.refresh(view)
+            guard let progress = progress(of: current.cluster) else { return current }
+            if session.time.now >= nextMessageAt {
+                session.printTimestamped(progress, digits: 0)
+                nextMessageAt = session.time.now + .seconds(1)
+                try await failIfBlocked(in: current, session)
+            }
+            await session.time.sleep(until: session.time.now + .milliseconds(200))
+        }
+    }
+
+    private func failIfBlocked(in current: ClusterView, _ session: ControlSession) async throws(ControlError) {
+        if requiresNoLoss, current.leaderName == nil {
+            throw .failed(
+                """
+                The leader failed during the promotion. Only a member with all of the source's WAL takes over. \
+                HINT: Run "patronictl why".
+                """)
+        }
+        guard isDemotion, let former = current.cluster.member(view.leaderName), former.state == .stopped,
+            let problem = ReportedMemberProblem(
+                page: await session.fetchJSON("why", from: former, within: .seconds(1))),
+            problem.needsReinit
+        else { return }
+        throw .failed("The cluster is demoted, but member \"\(former.name)\" cannot replicate: \(problem.text)")
     }
 
     func handle(_ failure: HTTPFailure, from member: Member, _ session: ControlSession) throws(ControlError) {

@@ -15,13 +15,21 @@ struct SourceCheck {
     private let isDelayed: Bool
 
     /// The end of the source's WAL, if the standby leader has all of it.
-    var finalLSN: LSN? { report.flatMap { $0.isPromotionLossless ? $0.received : nil } }
+    var target: PromotionTarget? {
+        guard let report, report.isPromotionLossless else { return nil }
+        return report.timeline.flatMap(Timeline.init(number:)).map {
+            PromotionTarget(timeline: $0, lsn: report.received)
+        }
+    }
+
+    /// One line for each host that could not be queried, with a line break before it.
+    var hostErrors: String { (report?.errors ?? []).map { "\n  " + $0.escapedForDisplay }.joined() }
 
     /// What a promotion might lose, or nil if it loses nothing.
     var risk: String? {
         guard let report else { return "Could not check the source, so a promotion might lose commits: \(failure)." }
         let hint = isDelayed && report.lag != .zero ? " HINT: recovery_min_apply_delay can keep WAL from arriving." : ""
-        return report.promotionRisk.map { $0 + hint + report.errors.map { "\n  " + $0.escapedForDisplay }.joined() }
+        return report.promotionRisk.map { $0 + hint + hostErrors }
     }
 
     /// Queries the standby leader once.

@@ -23,6 +23,8 @@ package struct SourceReport: Sendable, Hashable, Codable {
     /// The end of the local WAL. A promotion replays all of it.
     package var received: LSN
     package var replayed: LSN
+    /// The timeline of the local WAL.
+    package var timeline: Int64?
     /// The source's WAL that this member lacks. It is nil if the source is unreachable or has another timeline history.
     package var lag: ByteCount? { lagBytes.map { ByteCount($0) } }
     package var lagBytes: Int64?
@@ -34,7 +36,7 @@ package struct SourceReport: Sendable, Hashable, Codable {
     package var errors: [String] = []
 
     private enum CodingKeys: String, CodingKey {
-        case state, host, received = "received_lsn", replayed = "replayed_lsn", lagBytes = "lag_bytes", errors
+        case state, host, timeline, received = "received_lsn", replayed = "replayed_lsn", lagBytes = "lag_bytes", errors
         case endsWithShutdown = "ends_with_shutdown", lastCommitTime = "last_commit_time"
     }
 
@@ -77,7 +79,10 @@ package struct SourceReport: Sendable, Hashable, Codable {
                 "Its WAL does not end with a clean shutdown, so its last primary might have more commits."
             case .demoted: "A promotion loses the commits that have not arrived."
             case .readOnly:
-                "No listed host has confirmed a demotion, so the source might have more commits or accept writes again."
+                """
+                No listed host has confirmed a demotion, so the source might have more commits or accept writes again. \
+                Check that standby_cluster.host lists all of its members.
+                """
             case .unreachable, .archive: "The source might have more commits or still accept writes."
             }
         let end =

@@ -106,7 +106,7 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
             (primary_race_backoff)
             """
         case .notInFailsafeMap:
-            "is not listed in the /failsafe key (if all listed members are down, set failsafe_mode=false)"
+            "is not listed in the /failsafe key (if all listed members are lost, set failsafe_mode=false, which can lose commits)"
         case .boundByFailsafePromise(let others):
             """
             is waiting because \(others.map(\.text).joined(separator: " or ")) might still be the primary in \
@@ -194,6 +194,7 @@ extension Reason {
         case .planUnreadable(let key): .unreadablePlan(in: key)
         case .notSynchronous: .notSynchronous
         case .unconfirmedClone: .other("might lack acknowledged commits, because its data directory has been replaced")
+        case .behindSource: .other("lacks WAL of the demoted source (set standby_cluster again to fetch it)")
         case .unfinishedRebuild: .other("lacks commits, because its rebuild from a backup is unfinished")
         case .tooFewVotes(let votes, let quorum): .tooFewVotes(votes, needed: quorum)
         case .sameNamedAgentIsFailsafePrimary, .waitingForPrimaryInEmptyDCS, .waitingForOldLeaseAfterDCSRestore,

@@ -58,6 +58,19 @@ enum RaceComparison {
             }
             return hasCompleteCandidate ? nil : .endCycle(.unfinishedRebuild, again: .seconds(1))
         },
+        Rule(
+            "behind-source",
+            """
+            If the leader fails during "promote-cluster --no-data-loss", a member that lacks WAL of the demoted source is \
+            not promoted automatically.
+            """
+        ) { situation in
+            guard let target = PromotionTarget(in: situation.cluster?.configuration?.values),
+                situation.timeline ?? target.timeline <= target.timeline, situation.ownLSN < target.lsn,
+                !situation.isStandbyCluster, !RequestedFailoverRace.isRequestDue(situation)
+            else { return nil }
+            return .endCycle(.behindSource, again: .seconds(1))
+        },
     ]
 
     static let peerComparisonRules: [Rule] = [

@@ -67,6 +67,11 @@ extension Reason {
             """
         case .unfinishedRebuild:
             "not promoting, because this member is being rebuilt from a backup and lacks commits from before the rebuild"
+        case .behindSource:
+            """
+            not promoting, because this member lacks WAL of the demoted source (set standby_cluster again to fetch it, or \
+            accept the loss with "patronictl failover")
+            """
         case .planUnreadable(let key): "not promoting because the DCS key \"\(key)\" does not contain a valid plan"
         default:
             leaderRaceLogLine(for: me) ?? sealedFailoverLogLine() ?? demotionLogLine(for: me) ?? startOrStopLogLine(

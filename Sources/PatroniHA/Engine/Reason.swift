@@ -66,6 +66,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case notSynchronous
     case unconfirmedClone
     case unfinishedRebuild
+    case behindSource
     case raceBackoff(left: Duration)
     case notInFailsafeMap
     case mayHaveFailsafePromise([MemberName])
@@ -291,7 +292,7 @@ package enum Reason: Sendable, Hashable, Codable {
             "requestToOurselves",
             failoverRequestNeedsCandidate = "requestNeedsCandidate", failoverRequestStale = "requestStale"
         case noHealthyCandidate, failoverRequestFulfilled = "requestFulfilled", cycleStepLimitExceeded = "tooManySteps"
-        case lacksWALInSwitchover, unconfirmedClone, preparingHandover, unfinishedRebuild
+        case lacksWALInSwitchover, unconfirmedClone, preparingHandover, unfinishedRebuild, behindSource
         case peerIsInUnaffectedPod, leavingDisruptedPod
     }
     private enum LeavingDisruptedPodCodingKeys: String, CodingKey { case `for` }
@@ -339,7 +340,7 @@ extension Reason {
             .rewritingKeysAfterDCSRestore,
             .releasedLockAfterDCSRestore, .waitingForOldLeaseAfterDCSRestore, .mightLackCommitsAfterDCSRestore,
             .sameNamedAgentIsFailsafePrimary,
-            .waitingForPrimaryInEmptyDCS, .unconfirmedClone, .unfinishedRebuild:
+            .waitingForPrimaryInEmptyDCS, .unconfirmedClone, .unfinishedRebuild, .behindSource:
             true
         case .dcsUnreachable, .dcsUnreachableLeaseValid, .continuingInFailsafe, .failsafeNotAccepted: true
         case .leaderUnreachable, .leaderReachableByOtherMember, .sealed, .tooFewSealedStandbys,

@@ -10,8 +10,9 @@ import PatroniSupport
 final class ConfigurationApplier {
     private static let postgresTimeout: Duration = .seconds(5)
 
-    /// The last value that ``applyRole()`` passed on.
+    /// The last values that ``applyRole()`` passed on.
     private var isStandbyLeader = false
+    private var confirmsDemotion = true
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
@@ -81,6 +82,12 @@ final class ConfigurationApplier {
 
     /// Passes on whether this member is the standby leader, which is the only role that PostgreSQL does not report.
     func applyRole() async {
+        // Without the leader lock, this member cannot rule out that another one has been promoted.
+        if settings.isStandbyCluster, confirmsDemotion != (cluster.current?.leader?.name == config.memberName) {
+            confirmsDemotion.toggle()
+            await waitForPostgres(
+                Task { [configurator, confirmsDemotion] in await configurator.setConfirmsDemotion(confirmsDemotion) })
+        }
         guard isStandbyLeader != (ruleState.role == .standbyLeader) else { return }
         isStandbyLeader.toggle()
         await waitForPostgres(

@@ -11,6 +11,8 @@ package protocol ServerConfiguring: Sendable {
     func apply(_ settings: PostgresSettings, cluster: ClusterSettings, force: Bool) async
     /// Selects the settings of a standby leader or of a replica, for as long as the server is in recovery.
     func setStandbyLeader(_ isStandbyLeader: Bool) async
+    /// Sets whether a standby leader confirms to the other site that this cluster is demoted. The initial value is true.
+    func setConfirmsDemotion(_ confirmsDemotion: Bool) async
 
     /// Returns the value of a server parameter and every source that sets it, or nil if the server does not respond.
     func parameter(_ name: String, by deadline: Moment) async -> ParameterReading?

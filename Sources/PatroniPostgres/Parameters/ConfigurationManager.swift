@@ -204,6 +204,8 @@ final class ConfigurationManager {
         if tracker.isRunning { await changeRole(isPrimary: isPrimary) }
     }
 
+    func setConfirmsDemotion(_ confirmsDemotion: Bool) async { await writer.setConfirmsDemotion(confirmsDemotion) }
+
     private var role: ServerRole { isPrimary ? .primary : isStandbyLeader ? .standbyLeader : .replica }
 
     // MARK: rejected connections

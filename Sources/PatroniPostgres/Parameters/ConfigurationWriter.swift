@@ -37,6 +37,7 @@ package final class ConfigurationWriter {
     private let writes = SerialSection()
     /// Whether `hot_standby_feedback` is forced on, so that vacuum on the primary cannot invalidate logical slots (HA-276).
     private var enforcesHotStandbyFeedback = false
+    private var confirmsDemotion = true
     private(set) var selectedSource: SelectedSource?
     private var cachedSupportedParameterNames: Set<String>?
 
@@ -179,6 +180,13 @@ package final class ConfigurationWriter {
         return isReloaded
     }
 
+    /// Sets whether a standby leader's files contain ``RecoverySettings/standbyLeaderParameter``.
+    func setConfirmsDemotion(_ confirmsDemotion: Bool) async {
+        self.confirmsDemotion = confirmsDemotion
+        let isStandbyLeader = await writes.run { writtenRecoverySettings?.isStandbyLeader == true }
+        if isStandbyLeader, tracker.postmaster != nil { await writeAndReload() }
+    }
+
     /// Whether the server is a replica whose recovery settings are unknown, as happens when the agent finds PostgreSQL
     /// already running. Its configuration cannot be rewritten until an HA cycle has compared or written those settings.
     func lacksRecoverySettings(_ server: LocalServer) async -> Bool {
@@ -212,11 +220,13 @@ package final class ConfigurationWriter {
         guard let values = synchronousValues(server) else { throw JobFailure("synchronous_standby_names is unknown") }
         desired.parameters.synchronousValues = values
         desired.enforcesHotStandbyFeedback = enforcesHotStandbyFeedback
+        let recovery = desired.recovery
+        if !confirmsDemotion { desired.recovery?.isStandbyLeader = false }
         do throws(FileError) {
             for warning in try await files.apply(desired).warnings { log.warning("\(warning)") }
         } catch { throw JobFailure(error.description) }
         // A promotion during the write has made the recovery settings obsolete.
-        if recoveryRevision == initialRecoveryRevision { writtenRecoverySettings = desired.recovery }
+        if recoveryRevision == initialRecoveryRevision { writtenRecoverySettings = recovery }
         writtenParameters = desired.parameters
     }
 

@@ -114,6 +114,7 @@ final class SourceMonitor {
         else { return nil }
         var report = SourceReport(
             source.hasRemoteServer ? .unreachable : .archive, received: standby.position, replayed: standby.replayed)
+        report.timeline = Int64(timeline.rawValue)
         report.errors = survey.errors.sorted().map(Redaction.redactText)
         report.lastCommitTime = standby.replayedTimestamp?.iso8601()
         let wal = ServerFiles(instance.settings).walDirectory

@@ -50,7 +50,9 @@ struct SourceSurvey: Sendable {
         // The remaining queries are not cancelled, because a server logs an error for an interrupted login.
         for await event in events {
             switch event {
-            case .timeout: return survey
+            case .timeout:
+                survey.errors.append("at least one listed host has not responded in time")
+                return survey
             case .failure(let message): survey.errors.append(message)
             case .response(let host) where host.identity.systemIdentifier != expected ?? host.identity.systemIdentifier:
                 survey.errors.append("\(host.address) has another system identifier than this cluster")

@@ -15,6 +15,7 @@ extension SimulatedServer {
     func checkLiveness(by deadline: Moment) async -> PrimaryLiveness { .noSignOfLife }
     func parameter(_ name: String, by deadline: Moment) async -> ParameterReading? { nil }
     func setStandbyLeader(_ isStandbyLeader: Bool) async {}
+    func setConfirmsDemotion(_ confirmsDemotion: Bool) async {}
     func hasRunningProcesses() async -> Bool { false }
     func resumeReplay(by deadline: Moment) async {}
     func prewarm(_ replicas: [Member], by deadline: Moment) async {}

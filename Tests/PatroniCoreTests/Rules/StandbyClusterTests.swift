@@ -79,7 +79,22 @@ extension RuleState {
 
     static let empty = Observation.standby.unlocked.ofStandbyCluster.server(.stopped).with { $0.dataDirectory = .empty }
 
+    private static func promoting(to lsn: UInt64) -> Observation {
+        let target = PromotionTarget(timeline: Timeline(99), lsn: LSN(lsn))
+        return Observation.standby.unlocked.cluster {
+            $0.configuration = StoredConfiguration(values: [PromotionTarget.key: target.json], version: KeyVersion(3))
+        }
+    }
+
     static let rows: [Row] = [
+        Row(
+            "a member behind the promotion target is not promoted", promoting(to: .max),
+            world: { $0.peers = [.silent("alpha"), .silent("gamma")] },
+            fires: "leader-race/behind-source", then: .settles(.behindSource)),
+        Row(
+            "a member at the promotion target is promoted", promoting(to: 1),
+            world: { $0.peers = [.silent("alpha"), .silent("gamma")] },
+            fires: "leader-race/won", doing: [.acquireLeaderLock], then: .begins(.promote)),
         // Its leader
         Row(
             "the standby leader streams from the remote", .standbyLeader, memory: leads,
