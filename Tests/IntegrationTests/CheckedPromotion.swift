@@ -77,7 +77,9 @@ extension IntegrationTests {
                 var options = ClusterOptions()
                 (options.scope, options.prefix) = ("robin", "robin")
                 options.dynamic.append("standby_cluster: {host: 127.0.0.1, port: \(primary.postgresPort)}")
-                options.postgres = ["pre_promote: /bin/sh -c 'test ! -e hold || { touch held; sleep 10; }'"]
+                // Only the first promotion is delayed.
+                let marker = primary.folder + "/promoting"
+                options.postgres = ["pre_promote: /bin/sh -c 'mkdir \(marker) && sleep 10; true'"]
                 let second = try await TestCluster.prepare(.etcd3, members: [ours, ours], options: options)
                 try await second.run { second in
                     let (leader, replica) = (second.members[0], second.members[1])
@@ -89,10 +91,9 @@ extension IntegrationTests {
                     let demotion = "demote-cluster --force --host 127.0.0.1 --port \(leader.postgresPort)"
                     try #require(try await primary.control(demotion).succeeded)
 
-                    try await Shell.check("touch \(leader.folder)/hold")
                     let promotion = Task { try await leader.control("promote-cluster --no-data-loss").succeeded }
                     try await eventually("the promotion begins") {
-                        try await Shell.run("test -e \(leader.folder)/held").succeeded
+                        try await Shell.run("test -e \(marker)").succeeded
                     }
                     try await leader.killNode()
                     try replica.start()

@@ -41,7 +41,7 @@ extension IntegrationTests {
                 _ = try await cluster.waitForLeader()
                 let replica = try #require(try await cluster.replicas().first)
                 try await replica.stop()
-                try api.patch("pods", replica.name, ["spec": ["nodeName": "n1", "terminationGracePeriodSeconds": 14]])
+                try api.patch("pods", replica.name, ["spec": ["nodeName": "n1", "terminationGracePeriodSeconds": 10]])
                 try replica.start()
                 try await eventually("the replica is running") { try await replica.status(of: "/replica") == 200 }
                 // The agent reads its own pod in a later cycle.
@@ -49,7 +49,7 @@ extension IntegrationTests {
 
                 await api.freeze(node: 0)
                 async let exit: Void = replica.stop()
-                try await eventually("PostgreSQL has stopped before the kubelet's SIGKILL", within: .seconds(14)) {
+                try await eventually("PostgreSQL has stopped before the kubelet's SIGKILL", within: .seconds(10)) {
                     (try? await replica.sql("SELECT 1")) == nil
                 }
                 await api.thaw(node: 0)

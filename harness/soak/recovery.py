@@ -74,8 +74,13 @@ class Recovery:
             problem = self.wait(self._timeout / 2)
         return not problem
 
+    def _is_standby_leader(self, node: Node) -> bool:
+        standby = self._system.standby
+        return standby is not None and standby.read_text('leader') == node.name
+
     def _excuse(self, problem: Problem, spans: list[Span]) -> str:
-        if problem.node and not self._cluster.setup.removes_data_directory:
+        # Like Patroni, the agent never removes a standby leader's data without a request (HA-230).
+        if problem.node and (not self._cluster.setup.removes_data_directory or self._is_standby_leader(problem.node)):
             return excuse_for_rebuild(problem.node.name, self._history.now, self._history, spans)
         leader = self._history.leader_at(math.inf)
         for loss in [span for span in spans if problem.needs_leader and span.action == 'lose-disk' and span.target == leader]:
@@ -120,7 +125,9 @@ class Recovery:
             primary.query(f"COMMIT PREPARED '{name}'", 3)
             return Problem(f'{primary.name} does not commit a prepared transaction')
         if stopped := [node for node in self._system.nodes if node is not primary and not node.is_streaming]:
-            return Problem(f'{stopped[0].name} is not streaming', stopped[0])
+            # The other members of a standby cluster cannot recover before its leader.
+            first = next(filter(self._is_standby_leader, stopped), stopped[0])
+            return Problem(f'{first.name} is not streaming', first)
         if not self._history.has_committed_since(max(since, self._history.now - 5)):
             return Problem(f'{primary.name} acknowledges no commits')
         return self._replication_problem(primary)

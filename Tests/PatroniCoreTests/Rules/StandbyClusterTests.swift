@@ -79,6 +79,11 @@ extension RuleState {
 
     static let empty = Observation.standby.unlocked.ofStandbyCluster.server(.stopped).with { $0.dataDirectory = .empty }
 
+    private static func replica(leaderState: String?) -> Observation {
+        Observation.standby.server(.standby(streaming: false)).ofStandbyCluster.settings(FollowingTests.mayRemove)
+            .cluster { cluster in cluster.change("alpha") { $0.replicationState = leaderState } }
+    }
+
     private static func promoting(to lsn: UInt64) -> Observation {
         let target = PromotionTarget(timeline: Timeline(99), lsn: LSN(lsn))
         return Observation.standby.unlocked.cluster {
@@ -195,6 +200,14 @@ extension RuleState {
             fires: "standby-leader/no-action", doing: [], then: .settles(.standbyLeading)),
 
         // Rebuilding it
+        Row(
+            "a diverged replica is not cloned from a standby leader that is not streaming", replica(leaderState: nil),
+            memory: { $0.comparedWithRemote(.needsReinit("same ID")) }, fires: "following/needs-copy",
+            then: .settles(.needsReinit("same ID"))),
+        Row(
+            "it is cloned when the standby leader is streaming", replica(leaderState: "streaming"),
+            memory: { $0.comparedWithRemote(.needsReinit("same ID")) }, fires: "following/clone-diverged",
+            then: .begins(.reinitialize(from: .leader("alpha")))),
         Row(
             "a standby leader with a conflicting timeline reports it", silent, memory: led(.needsReinit("same ID")),
             fires: "standby-leader/needs-copy", then: .settles(.needsReinit("same ID"))),

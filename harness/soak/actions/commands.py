@@ -60,8 +60,11 @@ def restart(context: Context) -> None:
 
 @action(OPERATOR, is_portable=False)
 def rolling_restart(context: Context) -> None:
-    has_succeeded = context.control('restart', SCOPE, '--rolling', '--timeout', 60, '--force').status == 0
-    if context.expect_success(has_succeeded, *context.cluster.nodes):
+    result = context.control('restart', SCOPE, '--rolling', '--timeout', 60, '--force')
+    # In strict mode, a pair cannot restart without blocking commits, so the manual specifies a refusal.
+    if context.cluster.setup.is_strict and len(context.cluster.nodes) == 2 and 'only possible synchronous standby' in result.output:
+        return
+    if context.expect_success(result.status == 0, *context.cluster.nodes):
         # The command does not restart a member that is absent from the DCS.
         is_complete = not any(span.is_disruptive or span.action in ('stop-agent', 'add-member') for span in context.other_spans)
         for node in context.cluster.nodes if is_complete else []:
