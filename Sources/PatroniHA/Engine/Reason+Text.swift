@@ -50,6 +50,16 @@ extension Reason {
             "reinitializing because the restored backup could not be replayed: \(why)"
         case .reinitializingMissingWAL(let why):
             "reinitializing because required WAL has been removed from the upstream server: \(why)"
+        default:
+            blockedPromotionLogLine() ?? leaderRaceLogLine(for: me) ?? sealedFailoverLogLine() ?? demotionLogLine(
+                for: me) ?? startOrStopLogLine(
+                    for: me) ?? bootstrapLogLine(for: me) ?? nameConflictOrDCSRestoreLogLine(for: me)
+                ?? failoverRequestLogLine(for: me)
+        }
+    }
+
+    private func blockedPromotionLogLine() -> String? {
+        switch self {
         case .formerLeaderRunsWithoutAgent(let leader):
             """
             not promoting because PostgreSQL is still running on \(leader), whose agent stopped responding in \
@@ -73,10 +83,7 @@ extension Reason {
             accept the loss with "patronictl failover")
             """
         case .planUnreadable(let key): "not promoting because the DCS key \"\(key)\" does not contain a valid plan"
-        default:
-            leaderRaceLogLine(for: me) ?? sealedFailoverLogLine() ?? demotionLogLine(for: me) ?? startOrStopLogLine(
-                for: me) ?? bootstrapLogLine(for: me) ?? nameConflictOrDCSRestoreLogLine(for: me)
-                ?? failoverRequestLogLine(for: me)
+        default: nil
         }
     }
 

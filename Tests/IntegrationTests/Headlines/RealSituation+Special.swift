@@ -6,10 +6,17 @@ extension RealSituation {
     /// What ``IntegrationTests/EdgeHeadlines`` plays on clusters of their own.
     static let special = standbyClusters + [forsakenStandbyCluster] + patroni
 
+    private static let unknownLag = "The lag behind the source is not known yet"
+
     /// One after the other, on a cluster whose primary is elsewhere.
     static let standbyClusters: [RealSituation] = [
-        RealSituation("Standby clusters", "Healthy standby cluster") { _ in },
-        RealSituation("Standby clusters", "DCS outage in the standby cluster", ["etcd: connection refused": "…"]) {
+        RealSituation("Standby clusters", "Healthy standby cluster", [unknownLag: "is accepting writes, and the lag"]) {
+            _ in
+        },
+        RealSituation(
+            "Standby clusters", "DCS outage in the standby cluster",
+            ["etcd: connection refused": "…", unknownLag: "lag behind"]
+        ) {
             stage in
             try await stage.cutOff(stage.leader, stage.pg2, stage.pg3)
         },
@@ -17,7 +24,8 @@ extension RealSituation {
 
     /// Played when the primary elsewhere has died.
     static let forsakenStandbyCluster = RealSituation(
-        "Standby clusters", "The standby leader is not receiving WAL and reports the cause"
+        "Standby clusters", "The standby leader is not receiving WAL and reports the cause",
+        [unknownLag: "The source is unreachable"]
     ) { _ in }
 
     static let patroni: [RealSituation] = [
