@@ -79,7 +79,7 @@ class Recovery:
         return standby is not None and standby.read_text('leader') == node.name
 
     def _excuse(self, problem: Problem, spans: list[Span]) -> str:
-        # Like Patroni, the agent never removes a standby leader's data without a request (HA-230).
+        # Like Patroni, the agent does not remove a running standby leader's data without a request (HA-230).
         if problem.node and (not self._cluster.setup.removes_data_directory or self._is_standby_leader(problem.node)):
             return excuse_for_rebuild(problem.node.name, self._history.now, self._history, spans)
         leader = self._history.leader_at(math.inf)

@@ -131,15 +131,16 @@ enum RejoinLeaderRules {
         "clone-diverged",
         """
         If this member has diverged and pg_rewind cannot be used, the agent reinitializes the member. This requires \
-        remove_data_directory_on_diverged_timelines (HA-247). In a standby cluster, the leader must be streaming, \
-        because it might have diverged too (HA-230).
+        remove_data_directory_on_diverged_timelines (HA-247). In a standby cluster, a replica waits until the leader streams, \
+        because the leader might have diverged too (HA-230).
         """
     ) {
         situation in
         guard
             situation.ruleState.divergence == .diverged && !canRewind(situation) || timelineConflict(situation) != nil,
             serverToCompareTimelinesWith(situation) != nil, situation.leader != nil,
-            !situation.isStandbyCluster || situation.cluster?.leaderMember?.replicationState == "streaming",
+            !situation.isStandbyCluster || situation.holdsLeaderLock
+                || situation.cluster?.leaderMember?.replicationState == "streaming",
             situation.settings.removeDataDirectoryOnDivergedTimelines
         else { return nil }
         return reinitialize(situation)
