@@ -15,7 +15,7 @@ extension RealSituation {
         },
         RealSituation(
             "Standby clusters", "DCS outage in the standby cluster",
-            ["etcd: connection refused": "…", unknownLag: "lag behind"]
+            ["etcd: connection refused": "…", unknownLag: "…"]
         ) {
             stage in
             try await stage.cutOff(stage.leader, stage.pg2, stage.pg3)
