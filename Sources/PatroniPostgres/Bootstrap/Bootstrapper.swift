@@ -184,31 +184,37 @@ struct Bootstrapper {
     func cloneObstacle(from remote: StandbyClusterSource) async -> String? {
         let creation = ReplicaCreation(
             instance.server(version: instance.version ?? 0), instance.binaries, in: remote, logger: log, time: time)
-        if creation.worksWithoutSourceMember { return nil }
-        guard let address = ServerAddress(remote) else { return "standby_cluster does not specify a host" }
-        let control = try? await instance.controlDataReader.read(by: time.now + .seconds(10))
+        guard let address = ServerAddress(remote) else {
+            return creation.worksWithoutSourceMember ? nil : "standby_cluster does not specify a host"
+        }
+        let local: LocalCopy?
+        do throws(ControlDataError) {
+            local = try await LocalCopy.read(with: instance.controlDataReader, by: time.now + .seconds(60), time: time)
+        } catch { return "could not compare the local data with the source: \(error)" }
         let survey = await SourceSurvey.run(
-            on: address, expecting: control?.systemIdentifier, instance.settings, by: time.now + .seconds(10),
-            time: time)
+            on: address, expecting: local?.systemIdentifier, instance.settings, by: time.now + .seconds(10), time: time)
         guard let host = survey.best else {
+            // An unreachable source proves nothing about the backup that such a method would restore.
+            if local == nil, creation.worksWithoutSourceMember { return nil }
             return "could not use the source: \(survey.errors.joined(separator: "; "))"
         }
         // Between the two steps of a site switchover, the local data can be the only complete copy.
-        if host.role != .primary, let checkpoint = control?.checkpoint, host.identity.lsn <= checkpoint {
+        if host.role != .primary, let local, host.identity.lsn < local.endOfWAL {
             return "the source has no primary, and \(host.address) has less WAL than this member"
         }
+        instance.recordVerifiedHost(host.address, of: remote)
         return creation.hasCustomMethod ? nil : await creation.baseBackupObstacle(from: host.address)
     }
 
     func clone(from remote: StandbyClusterSource) async throws(JobFailure) {
-        var source = remote
-        if remote.hasSeveralHosts, let address = ServerAddress(remote),
-            let host = await SourceSurvey.run(
-                on: address, expecting: nil, instance.settings, by: time.now + .seconds(10), time: time
-            ).best, host.role != .primary
-        {
-            (source.hosts, source.ports) = (host.address.host, host.address.port)
+        var host = instance.takeVerifiedHost(of: remote)
+        if host == nil, remote.hasSeveralHosts, let address = ServerAddress(remote) {
+            let survey = await SourceSurvey.run(
+                on: address, expecting: nil, instance.settings, by: time.now + .seconds(10), time: time)
+            host = survey.primary == nil ? survey.best?.address : nil
         }
+        var source = remote
+        if remote.hasSeveralHosts, let host { (source.hosts, source.ports) = (host.host, host.port) }
         try await createReplica { creation throws(ReplicaCreationError) in try await creation.create(from: source) }
     }
 

@@ -22,6 +22,8 @@ package final class LocalInstance {
     package private(set) var binaries: PostgresBinaries
     /// The version in the format of `server_version_num`, or nil if it has yet to be determined.
     private(set) var version: Int?
+    /// The host of a standby cluster's source that was compared with the data that the next clone replaces.
+    private var verifiedSource: (source: StandbyClusterSource, host: ServerAddress)?
     /// The limit for `postgres --version` before a clone. It allows for a saturated disk.
     static let versionTimeout = Duration.seconds(120)
     /// Increases whenever the settings are replaced.
@@ -47,6 +49,13 @@ package final class LocalInstance {
 
     /// The role that callbacks receive.
     var memberRole: MemberRole { role.flatMap { MemberRole(rawValue: $0.rawValue) } ?? .replica }
+
+    func recordVerifiedHost(_ host: ServerAddress, of source: StandbyClusterSource) { verifiedSource = (source, host) }
+
+    /// Returns the recorded host once, if it belongs to `source`.
+    func takeVerifiedHost(of source: StandbyClusterSource) -> ServerAddress? {
+        exchange(&verifiedSource, with: nil).flatMap { $0.source == source ? $0.host : nil }
+    }
 
     package func blockDataDirectory(because reason: String) { dataDirectoryObstacle = reason }
     package func unblockDataDirectory() { dataDirectoryObstacle = nil }
