@@ -43,9 +43,8 @@ final class ShutdownDelay {
 
     private func waitWhileNeeded(in pod: MemberPod) async {
         let start = time.now
-        // The watch can lag behind the kubelet's signal, so the first read bypasses it.
-        let timeout = min(config.settings.retryTimeout, pod.expectedGrace / 4)
-        guard let state = try? await dcs.readLatestCluster(by: start + timeout), let delay = maximumDelay(in: state)
+        guard let state = await readLatestCluster(by: start + min(config.settings.retryTimeout, pod.expectedGrace / 4)),
+            let delay = maximumDelay(in: state)
         else { return }
         log.info("postponing the shutdown until a member that stays can take over")
         while time.now < start + delay, !requests.isShuttingDown {
@@ -58,6 +57,17 @@ final class ShutdownDelay {
             }
         }
         log.warning("shutting down, although no member that stays can take over yet")
+    }
+
+    /// Bypasses the watch, which can lag behind the kubelet's signal.
+    private func readLatestCluster(by deadline: Moment) async -> Cluster? {
+        while time.now < deadline, !requests.isShuttingDown {
+            do throws(DCSError) { return try await dcs.readLatestCluster(by: deadline) } catch {
+                if error.kind == .denied { return nil }
+            }
+            await time.sleep(until: min(deadline, time.now + .milliseconds(200)))
+        }
+        return nil
     }
 
     /// Returns nil if this member can stop now.
