@@ -139,12 +139,15 @@ extension ControlSession {
         }
     }
 
-    /// Reads the cluster now and then every second, and returns the first view that satisfies `isFinal`.
-    func poll(_ view: ClusterView, until isFinal: (Cluster) -> Bool) async throws(ControlError) -> ClusterView {
+    /// Reads the cluster now and then after every `interval`, and returns the first view that satisfies `isFinal`.
+    func poll(
+        _ view: ClusterView, every interval: Duration = .seconds(1),
+        until isFinal: (ClusterView) async throws(ControlError) -> Bool
+    ) async throws(ControlError) -> ClusterView {
         while true {
             let current = try await refresh(view)
-            if isFinal(current.cluster) { return current }
-            await time.sleep(until: deadline(.seconds(1)))
+            if try await isFinal(current) { return current }
+            await time.sleep(until: deadline(interval))
         }
     }
 }

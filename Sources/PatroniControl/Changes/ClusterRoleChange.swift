@@ -94,15 +94,14 @@ struct ClusterRoleChange: ClusterChange {
     /// Writes are unavailable between the two commands of a site switchover, so the result is polled frequently.
     private func waitForCompletion(_ session: ControlSession) async throws(ControlError) -> ClusterView {
         var nextMessageAt = session.time.now
-        while true {
-            let current = try await session.refresh(view)
-            guard let progress = progress(of: current.cluster) else { return current }
+        return try await session.poll(view, every: .milliseconds(200)) { current throws(ControlError) in
+            guard let progress = progress(of: current.cluster) else { return true }
             if session.time.now >= nextMessageAt {
                 session.printTimestamped(progress, digits: 0)
                 nextMessageAt = session.time.now + .seconds(1)
                 try await failIfBlocked(in: current, session)
             }
-            await session.time.sleep(until: session.time.now + .milliseconds(200))
+            return false
         }
     }
 
@@ -110,8 +109,8 @@ struct ClusterRoleChange: ClusterChange {
         if requiresNoLoss, current.leaderName == nil {
             throw .failed(
                 """
-                The leader failed during the promotion. Only a member with all of the source's WAL takes over. \
-                HINT: Run "patronictl why".
+                The leader failed during the promotion. A member that lacks WAL of the source does not take over, \
+                unless it runs Patroni or an older release. HINT: Run "patronictl why".
                 """)
         }
         guard isDemotion, let former = current.cluster.member(view.leaderName), former.state == .stopped,

@@ -63,7 +63,7 @@ struct MaintenanceModeChange: ClusterChange {
         }
         session.terminal.printLine("'\(command)' request sent, waiting until it is recognized by all nodes")
         let deadline = session.deadline(view.settings.loopWait + .seconds(1))
-        let last = try await session.poll(view) { lagging(in: $0).isEmpty || session.time.now >= deadline }
+        let last = try await session.poll(view) { lagging(in: $0.cluster).isEmpty || session.time.now >= deadline }
         return lagging(in: last.cluster).filter { !view.cluster.members.contains($0) }
     }
 

@@ -8,21 +8,22 @@ extension ControlSession {
     /// Returns the assessments of the other groups, ordered by number.
     func assessCitusGroups(of scope: String, except own: Int) async throws(ControlError) -> [(Int, Assessment)] {
         let numbers = try await readCluster(scope: scope, group: nil).groups.map(\.number).filter { $0 != own }
-        var tasks: [Task<Assessment, Never>] = []
+        var pollers: [(number: Int, poller: ClusterPoller)] = []
         for number in numbers {
             var poller = ClusterPoller(scope, number, self)
             try await poller.readDCS(within: .seconds(5))
-            let initial = poller
-            tasks.append(
-                Task {
+            pollers.append((number, poller))
+        }
+        return await withTaskGroup(of: (Int, Assessment).self) { group in
+            for (number, initial) in pollers {
+                group.addTask {
                     var poller = initial
                     await poller.queryMembers()
-                    return Assessment(poller.facts)
-                })
+                    return (number, Assessment(poller.facts))
+                }
+            }
+            return await group.reduce(into: []) { $0.append($1) }.sorted { $0.0 < $1.0 }
         }
-        var assessments: [(Int, Assessment)] = []
-        for (number, task) in zip(numbers, tasks) { assessments.append((number, await task.value)) }
-        return assessments
     }
 }
 
