@@ -110,7 +110,8 @@ let package = Package(
         module("PatroniMembers", ["PatroniHTTP", "PatroniPorts", "PatroniConfiguration", logging]),
         module("PatroniDCS", ["PatroniHTTP", "PatroniDCSCore", "PatroniConfiguration", "CSQLite", logging]),
         simulatedModule(
-            "PatroniSimulation", ["PatroniLoop", "PatroniDCSCore", "CSimulation", argumentParser, logging]),
+            "PatroniSimulation",
+            ["PatroniLoop", "PatroniDCSCore", "PatroniAssessment", "CSimulation", argumentParser, logging]),
         simulatedModule("PatroniLoop", ["PatroniPorts", "PatroniConfiguration", logging]),
         simulatedModule("PatroniDCSCore", ["PatroniPorts", logging]),
         module("PatroniMajorUpgrade", ["PatroniPostgres", "PatroniWALRecovery", logging, systemPackage]),
@@ -118,7 +119,7 @@ let package = Package(
         module(
             "PatroniPostgres",
             ["PatroniPorts", "PatroniPlatform", "PatroniConfiguration", "PatroniWAL", "CLibpq", logging]),
-        module("PatroniHTTP", ["PatroniPlatform", "PatroniConfiguration", logging] + http),
+        module("PatroniHTTP", ["PatroniPlatform", "PatroniConfiguration", "PatroniDiagnostics", logging] + http),
         simulatedModule("PatroniConfiguration", ["PatroniPlatform", "PatroniHA", "CYAML"]),
         optimizedModule("PatroniPlatform", ["PatroniClusterModel", "CPlatform", "CFencer", logging, systemPackage]),
         simulatedModule("PatroniPorts", ["PatroniConfiguration", "PatroniDiagnostics"]),

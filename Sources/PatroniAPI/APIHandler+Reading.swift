@@ -39,13 +39,13 @@ extension APIHandler {
 
     /// Handles `GET /metrics`. On a primary, it first runs a read-only probe for the `patroni_writes_blocked` metric.
     func metrics(_ request: ServerRequest) async -> ServerResponse {
-        let rendered = await renderedStatus(for: request)
+        let rendered = await liveStatus.periodicStatus(timeout: .milliseconds(2500))
         let isPrimary = ServerSummary(rendered.snapshot, now: time.now).role == .primary
         // Every member could assess the cluster, but one is enough.
         let assessesCluster = rendered.snapshot.isLeader(at: time.now) || rendered.snapshot.cluster?.leader == nil
         async let problems = assessesCluster ? problemMonitor.problems(within: .milliseconds(500)) : nil
-        async let health = backend.checkHealth()
-        let report = isPrimary ? await writeProbeCache.recentReport(.readOnlyCheck) : nil
+        async let health = checks.health(.periodic)
+        let report = isPrimary ? await checks.readOnlyWriteReport() : nil
         let maintenance = await EtcdReport.readMetrics(scope: rendered.snapshot.scope)
         let backup = Metrics.text(await backups?.report(), of: rendered.snapshot)
         let virtualIP = Metrics.text(
@@ -57,16 +57,17 @@ extension APIHandler {
     }
 
     func whyPage(_ request: ServerRequest) async -> ServerResponse {
-        let page = await currentWhyPage()
+        var page = await makeWhyPage(request.freshness ?? .periodic)
+        page.includesLeaderChanges = request.valuelessQueryParameters.contains("leader_changes")
         guard request.prefersPlainText else { return .json(200, .object(page.json)) }
         return .page(200, "text/plain; charset=utf-8", Array(page.text(zone: LocalTimeZone.offset).utf8))
     }
 
-    private func currentWhyPage() async -> WhyPage {
-        let health = await backend.checkHealth()
+    private func makeWhyPage(_ freshness: Freshness) async -> WhyPage {
+        let health = await checks.health(freshness)
         var page = await WhyPage(
             of: publishedStatus.current, backend: backend, backups: backups, health: health, time: time)
-        page.missingMembers = await problemMonitor.updateMissingMembers()
+        page.absentMembers = await problemMonitor.updateMissingMembers()
         return page
     }
 
@@ -78,12 +79,12 @@ extension APIHandler {
     func reportPage(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         guard let reportCollector else { throw .errorPage(501) }
         let status = StatusPage.json(await renderedStatus(for: request).snapshot, now: time.now)
-        let pages: JSONObject = ["status.json": .object(status), "why.json": .object(await currentWhyPage().json)]
+        let pages: JSONObject = ["status.json": .object(status), "why.json": .object(await makeWhyPage(.current).json)]
         return .json(200, ["files": .object(await reportCollector.files(including: pages))])
     }
 
     func probeWrites(_ request: ServerRequest) async -> ServerResponse {
-        guard let report = await writeProbeCache.recentReport() else {
+        guard let report = await checks.writeReport(request.freshness ?? .current) else {
             return .json(503, ["writes": "not_primary", "at": .string(time.wallTime.iso8601())])
         }
         return .json(report.outcome == .written ? 200 : 503, .object(report.json))

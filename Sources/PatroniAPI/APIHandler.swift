@@ -3,6 +3,7 @@
 import Logging
 import PatroniClusterModel
 import PatroniConfiguration
+import PatroniDiagnostics
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
@@ -17,12 +18,12 @@ final class APIHandler: RequestHandler {
     let restoreVerifier: (any RestoreVerifying)?
     let time: any TimeSource
     let log: Logger
-    let writeProbeCache: WriteProbeCache
+    let checks: LocalChecks
     let dashboard: Dashboard
     let problemMonitor: ProblemMonitor
     let reportCollector: (any MemberReportCollecting)?
     let restartLock = Mutex(RestartLock())
-    private let liveStatus: LiveStatusCache
+    let liveStatus: LiveStatusCache
     private let accessControl: Mutex<AccessControl>
 
     init(
@@ -37,10 +38,10 @@ final class APIHandler: RequestHandler {
         self.log = log
         self.time = time
         liveStatus = LiveStatusCache(publishedStatus, backend, time: time)
-        writeProbeCache = WriteProbeCache(backend, time: time)
-        dashboard = Dashboard(publishedStatus, liveStatus, writeProbeCache, backend, time: time, backups: backups)
-        problemMonitor = ProblemMonitor(
-            publishedStatus, liveStatus, writeProbeCache, backend, backups: backups, time: time)
+        checks = LocalChecks(publishedStatus, backend, time: time)
+        problemMonitor = ProblemMonitor(publishedStatus, liveStatus, checks, backend, backups: backups, time: time)
+        dashboard = Dashboard(
+            publishedStatus, liveStatus, checks, problemMonitor, backend, time: time, backups: backups)
         self.reportCollector = reportCollector
         accessControl = Mutex(AccessControl(settings, time: time))
     }
@@ -117,6 +118,7 @@ final class APIHandler: RequestHandler {
     /// enough to connect on a busy host, and shorter than the timeout of a health probe.
     func renderedStatus(for request: ServerRequest) async -> RenderedStatus {
         let timeout: Duration = HealthCheck.isLeaderCheck(request.path) ? .milliseconds(500) : .milliseconds(2500)
+        if request.freshness == .periodic { return await liveStatus.periodicStatus(timeout: timeout) }
         // Never give another member a cached status. Members compare LSNs before a promotion, so the response must
         // include all WAL acknowledged so far.
         let since = request.isFromMember ? time.now : time.now - LiveStatusCache.lifetime
@@ -144,6 +146,9 @@ enum APIError: Error {
 }
 
 extension ServerRequest {
+    /// Nil unless the client has specified it.
+    var freshness: Freshness? { queryValue(Freshness.parameter).flatMap(Freshness.init(rawValue:)) }
+
     /// Whether the request comes from another cluster member, which can run Patroni or patroni-swift. Such requests
     /// never receive a cached status.
     fileprivate var isFromMember: Bool { header("user-agent")?.hasPrefix("Patroni/") == true }

@@ -13,6 +13,21 @@ package enum LegacyPhrases {
             text, reasonNotStreaming: obstacle.map(String.init), needsReinit: text.contains("(patronictl reinit)"))
     }
 
+    /// Splits a text whose first sentence is the evidence, and whose rest is the advice. The details in parentheses
+    /// differ between nodes that report the same problem, so they are no part of the subject.
+    static func problem(_ code: ProblemCode, from text: String) -> ClusterProblem {
+        let parts = text.split(separator: ". ", maxSplits: 1).map { String($0) }
+        let message = parts.count == 2 ? parts[0] + "." : text
+        return ClusterProblem(
+            code, about: String(message.prefix { $0 != "(" }), message: message,
+            advice: parts.count == 2 ? parts[1] : "")
+    }
+
+    static func slotProblem(from text: String) -> SlotProblem {
+        let parts = text.split(separator: ". ", maxSplits: 1).map { String($0) }
+        return parts.count == 2 ? SlotProblem(parts[0], remedy: parts[1]) : SlotProblem(text)
+    }
+
     static func refusalCause(from text: String) -> WriteReport.RefusalCause {
         if text.contains("connections are taken") { return .connectionLimit }
         return text.hasPrefix("no table can grow") ? .diskFull : .serverError

@@ -13,7 +13,7 @@ package protocol APIBackend: Sendable {
     /// Probes whether a new client can write. Returns nil if this member is not a primary.
     func probeWrite(_ kind: WriteProbeKind) async -> WriteReport?
     /// Runs the diagnostic checks of this node within two seconds.
-    func checkHealth() async -> MemberHealth
+    func checkHealth(_ freshness: Freshness) async -> MemberHealth
     /// Compares the local WAL with that of the standby cluster's source. Returns nil except on a running standby leader.
     func checkSource() async -> SourceReport?
     /// Returns this member's recent flight record entries.

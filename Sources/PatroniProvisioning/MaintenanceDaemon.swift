@@ -18,14 +18,14 @@ struct MaintenanceDaemon {
     private let node: NodeRecord
     private let certificates: NodeCertificates
     private let rotation: RotationMonitor
-    private var rotationProblems: [String] = []
+    private var rotationProblems: [ClusterProblem] = []
     private let log = Logger(label: "patroni.care")
     private var witnessRenewal: WitnessCertificateRenewal
     private var witnessSigner: WitnessCertificateSigner
     private var nextRetryTimeByJob: [Job: Moment] = [:]
     /// The most recent error of each failing job. The entry is removed when the job succeeds.
-    private var lastErrorByJob: [Job: String] = [:]
-    private var loggedProblems: [String] = []
+    private var lastErrorByJob: [Job: ClusterProblem] = [:]
+    private var loggedProblems: [ClusterProblem] = []
     private var etcdPID: Int32?
 
     init(_ host: Host, _ node: NodeRecord, rotation: RotationMonitor) {
@@ -65,7 +65,9 @@ struct MaintenanceDaemon {
             lastErrorByJob[job] = nil
         } catch {
             log.error("\(error)")
-            lastErrorByJob[job] = "A patroni-care job on \(node.name) failed, and is retried every minute: \(error)"
+            lastErrorByJob[job] = ClusterProblem(
+                .etcd, about: "job \(job) on \(node.name)",
+                message: "A patroni-care job on \(node.name) failed, and is retried every minute: \(error)", advice: "")
             nextRetryTimeByJob[job] = host.time.now + .seconds(60)
         }
     }
@@ -117,7 +119,11 @@ struct MaintenanceDaemon {
         var report = EtcdReport(at: host.time.wallTime, summary: "etcd: no member is reachable from \(node.name).")
         let etcdStatus: EtcdClusterStatus
         do throws(NodeError) { etcdStatus = try await admin.clusterStatus() } catch {
-            report.problems = ["\(error). HINT: Check patroni-etcd.service on each node."]
+            report.problems = [
+                ClusterProblem(
+                    .etcd, about: "unreachable", message: "\(error)".withFullStop,
+                    advice: "Check patroni-etcd.service on each node.")
+            ]
             publish(report)
             return publishMetrics(nil)
         }
@@ -179,8 +185,8 @@ struct MaintenanceDaemon {
 
     private mutating func publish(_ seen: EtcdReport) {
         var report = seen
-        report.problems = rotationProblems + report.problems + lastErrorByJob.values.sorted()
-        for problem in seen.problems where !loggedProblems.contains(problem) { log.warning("\(problem)") }
+        report.problems = rotationProblems + report.problems + lastErrorByJob.values.sorted { $0.message < $1.message }
+        for problem in seen.problems where !loggedProblems.contains(problem) { log.warning("\(problem.text)") }
         loggedProblems = seen.problems
         write(report.json.text() + "\n", to: FilePath(EtcdReport.path(scope: node.scope)))
     }

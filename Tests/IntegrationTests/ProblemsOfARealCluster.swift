@@ -132,7 +132,8 @@ extension IntegrationTests {
                 _ = try? await TestMember.sql("SELECT", conninfo: conninfo, lab: cluster.lab)
                 try await leader.sql("CREATE SEQUENCE s START 2 MAXVALUE 2")
                 for _ in 0..<4 { _ = try? await leader.sql("SELECT nextval('s')") }
-                try await expect([.pendingRestart, .clientsRejected, .statementsFail], on: leader)
+                try await expect([.pendingRestart, .clientsRejected], on: leader)
+                #expect(try await leader.control("why").output.hasPrefix("Some clients are rejected"))
 
                 try #require(try await leader.control("pause --wait").succeeded)
                 try await replica.sql("SELECT pg_promote()")

@@ -67,7 +67,7 @@ final class NotingBackend: APIBackend {
     }
 
     func checkSource() async -> SourceReport? { nil }
-    func checkHealth() async -> MemberHealth { notes.withLock { $0.health } }
+    func checkHealth(_ freshness: Freshness) async -> MemberHealth { notes.withLock { $0.health } }
 
     func readPostgresStatus() async -> ServerStatusQueryResult {
         let asked = SystemClock().now
@@ -117,11 +117,15 @@ final class NotingBackend: APIBackend {
     func lostTransactions() async -> [LostChanges] { notes.withLock { $0.lost } }
 
     func fetchJSON(_ path: String, from member: Member) async -> JSON? {
-        change { $0.fetchedPaths.insert(path) }
+        change { $0.fetchedPaths.insert(String(path.prefix { $0 != "?" })) }
         return notes.withLock { $0.whyResponses[member.name] }
     }
     func probeWrite(_ kind: WriteProbeKind) async -> WriteReport? {
-        if kind == .commit { note("write") } else { change { $0.looks += 1 } }
+        if kind != .readOnlyCheck {
+            note(kind == .commit ? "write" : "periodic write")
+        } else {
+            change { $0.looks += 1 }
+        }
         return notes.withLock { $0.writes }
     }
     func handleStepDown(of leader: MemberName, leaseID: String?) async { note("farewell of \(leader)") }

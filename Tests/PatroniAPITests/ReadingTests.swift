@@ -47,6 +47,20 @@ import Testing
         }
     }
 
+    @Test func `periodic readers share one test write, until a current one fails`() async throws {
+        try await withAPI { rig in
+            rig.backend.change { $0.writes = WriteReport(.written, at: WallTime(secondsSince1970: 1)) }
+            try await eventually("the read-only check has been repeated") {
+                _ = try await rig.send(.get, "/writes?freshness=periodic")
+                return rig.backend.notes.withLock { $0.looks } > 1
+            }
+            #expect(rig.backend.calls == ["periodic write"])
+            rig.backend.change { $0.writes = WriteReport(.timedOut(""), at: WallTime(secondsSince1970: 1)) }
+            #expect(try await rig.send(.get, "/writes").status == 503)
+            #expect(try await rig.send(.get, "/writes?freshness=periodic").status == 503)
+        }
+    }
+
     @Test func `a primary's metrics say whether writes get through, and nothing is written for that`() async throws {
         try await withAPI { rig in
             rig.backend.change { $0.writes = WriteReport(.unconfirmedByStandbys, at: WallTime(secondsSince1970: 1)) }

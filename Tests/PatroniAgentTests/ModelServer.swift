@@ -312,7 +312,7 @@ actor ModelServer: AllServerCapabilities {
     func isReachable(_ member: Member, by deadline: Moment) async -> Bool { troubles.reachesOtherServers }
     func synchronousStatus(by deadline: Moment) async -> SynchronousStatus? { nil }
     func checkSource() async -> SourceReport? { nil }
-    func checkHealth(members: [MemberName]) async -> MemberHealth { MemberHealth() }
+    func checkHealth(members: [MemberName], _ freshness: Freshness) async -> MemberHealth { MemberHealth() }
 
     func probeWrite(_ trial: WriteProbeKind, by deadline: Moment) async -> WriteReport? {
         kind == .primary ? WriteReport(troubles.writes, at: time.wallTime) : nil

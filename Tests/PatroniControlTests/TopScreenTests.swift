@@ -50,7 +50,8 @@ enum TopExample {
 
     static func answer(role: String, _ more: JSONObject = [:]) -> MemberResponse {
         var page: JSONObject = [
-            "state": "running", "role": .string(role), "dcs_last_seen": .int(noon.secondsSince1970),
+            "state": "running", "role": .string(role), "dcs_last_seen": .int(noon.secondsSince1970), "timeline": 3,
+            "xlog": [role == "primary" ? "location" : "replayed_location": 67_109_184],
         ]
         if role == "replica" { page["replication_state"] = "streaming" }
         for (key, value) in more.pairs { page[key] = value }

@@ -55,6 +55,26 @@ import Testing
         #expect(report.json["members"]?.array?.count == 4)
     }
 
+    @Test func `a failover that the former leader has caused starts with that leader's steps`() {
+        func text(formerLeaderBegins seconds: Int) -> String {
+            let at = noon + .seconds(seconds)
+            let former = TransitionReport(
+                member: "alpha", stateBefore: .leading, stateAfter: .following("beta"), began: at,
+                ended: noon + .seconds(20), lines: [.init(at: at, text: "PostgreSQL is not responding")])
+            return report([
+                .init(member: "alpha", kind: page(.object(former.json))),
+                .init(member: "beta", kind: page(story("beta", .following("alpha"), .leading, 7))),
+            ]).text(zone: { _ in 0 })
+        }
+        #expect(
+            text(formerLeaderBegins: 1).hasPrefix(
+                """
+                beta replaced alpha as the leader (2026-11-21, took 6.02 s)
+                  12:00:01.000  on alpha: PostgreSQL is not responding
+                """))
+        #expect(!text(formerLeaderBegins: 10).contains("on alpha"))
+    }
+
     @Test func `what stands against a sealed failover is told`() {
         let page: JSON = [
             "recent": [], "last_leader_change": story("beta", .following("alpha"), .leading, 7),

@@ -5,6 +5,7 @@ import Glibc
 import Logging
 import PatroniClusterModel
 import PatroniConfiguration
+import PatroniDiagnostics
 import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
@@ -342,5 +343,32 @@ private func get(_ client: HTTPTransport, _ port: Int) async throws -> String {
             let answer9 = try await get(files.client(), rig.port)
             #expect(answer9.hasPrefix("GET"))
         }
+    }
+}
+
+@Suite struct PostgresTLSCheckTests {
+    @Test func `files that would prevent a restart are reported, and so is an expiry`() throws {
+        let files = try Certificates()
+        for name in ["one", "two"] { _ = try files.issue(name, days: 100) }
+        _ = try files.issue("locked", password: "secret", days: 100)
+        func message(_ certificate: String, _ key: String, hasCommand: Bool = false, inDays days: Int = 0) -> String? {
+            let paths = ServerTLSFiles(
+                certificate: files.path(certificate), key: files.path(key), certificateAuthority: files.path("ca.crt"),
+                hasPassphraseCommand: hasCommand)
+            return PostgresTLSCheck(paths).problem(on: "pg1", at: SystemClock().wallTime + .seconds(days * 86400))?
+                .message
+        }
+        #expect(message("one.crt", "one.key") == nil)
+        #expect(message("one.crt", "one.key", inDays: 90)?.contains("expires on") == true)
+        #expect(message("one.crt", "two.key")?.contains("does not match") == true)
+        #expect(message("one.crt", "none.key")?.contains("cannot read ssl_key_file") == true)
+        #expect(message("one.key", "one.key")?.contains("not a complete PEM certificate") == true)
+        #expect(message("locked.crt", "locked.key")?.contains("is encrypted") == true)
+        #expect(message("locked.crt", "locked.key", hasCommand: true) == nil)
+        let leaf = try FileReading.bytes(FilePath(files.path("two.crt")))
+        try AtomicFile.write(FilePath(files.path("cut.crt")), leaf + leaf.prefix(200))
+        #expect(message("cut.crt", "two.key")?.contains("not a complete PEM certificate") == true)
+        chmod(files.path("one.key"), 0o644)
+        #expect(message("one.crt", "one.key")?.contains("mode 0600") == true)
     }
 }

@@ -101,9 +101,10 @@ import Testing
             FATAL:  role "root" does not exist
             """
         let messages = ServerLogText(log).messages
-        #expect(messages.map { $0.clientRejection?.hasSuffix("expired") } == [true, false, nil])
+        #expect(messages.map(\.isLoginRejection) == [true, true, false])
+        #expect(messages.map { $0.passwordFailure?.hasSuffix("expired") } == [true, false, nil])
         #expect(
-            messages[1].clientRejection?.contains("mistyped") == false
+            messages[1].passwordFailure?.contains("mistyped") == false
                 && messages[1].allowedText?.contains("mistyped") == false)
     }
 

@@ -46,8 +46,7 @@ import Testing
 
     @Test(arguments: messagesWithData) func `data is in neither the excerpt nor a problem`(message: String) {
         for log in ["LOG", "ERROR", "FATAL", "planted"].flatMap({ Self.logs($0, message) }) {
-            let problems = HealthInspector.problems(
-                in: log.messages + log.messages + log.messages, on: "one", reportsReadOnly: true)
+            let problems = log.messages.compactMap(LogErrorClassifier(member: "one").problem)
             let text = ServerLogExcerpt.text(of: log) + problems.map(\.message).joined()
             #expect(!log.messages.isEmpty && !text.contains("planted"), "\(text)")
         }

@@ -2,6 +2,7 @@
 
 import PatroniClusterModel
 import PatroniConfiguration
+import PatroniDiagnostics
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
@@ -48,7 +49,9 @@ import Testing
             await arrange(database, on: "one", leader: one, slots: slots)
             let look = await arrange(database, on: "one", leader: one, slots: slots)
             #expect(look.slotLSNs.keys.sorted() == ["b", "capture"])
-            #expect(Array(look.slotProblems.keys) == ["a"] && look.slotProblems["a"]?.contains("absent") == true)
+            #expect(
+                Array(look.slotProblems.keys) == ["a"] && look.slotProblems["a"]?.description.contains("absent") == true
+            )
             #expect(log.containing("absent").count == 1 && log.containing("\"capture\"").count == 1)
 
             await arrange(database, on: "one", leader: one, slots: [:])
@@ -76,7 +79,7 @@ import Testing
             try await eventually("the second creation") {
                 let observation = await arrange(database, on: "one", leader: one, slots: slots)
                 #expect(observation.slotLSNs.isEmpty)
-                return observation.slotProblems["b"]?.contains("open transactions") == true
+                return observation.slotProblems["b"]?.description.contains("open transactions") == true
             }
             await transaction.close()
             try await eventually("the slot without another pass") {
@@ -118,7 +121,7 @@ import Testing
             let slots: JSONObject = ["feed": Self.logical("postgres")]
 
             let look = await arrange(database, on: "two", leader: one, slots: slots, positions: positions)
-            #expect(look.slotProblems["feed"]?.contains("WAL") == true)
+            #expect(look.slotProblems["feed"]?.description.contains("WAL") == true)
             #expect(look.logicalSlotsToCopy.isEmpty, "a new copy would lack the same WAL")
             try await eventually("the slot to be due for a new copy") {
                 try await one.value("CHECKPOINT")

@@ -29,9 +29,13 @@ import Testing
 
     private func gap(on member: TestMember) async throws -> ClusterProblem? {
         let connection = try await SQLConnection.open(member.superuser, by: soon())
-        let problem = try await StreamedArchive.timelineGap(on: "one", connection, by: soon())
+        var health = MemberHealth()
+        _ = try await ServerChecks(
+            name: "one", members: [], connection: connection, time: SystemClock(), deadline: soon()
+        )
+        .addFindings(to: &health)
         await connection.close()
-        return problem
+        return health.problems.first { $0.code == .timelineGap }
     }
 
     @Test func `IDs are skipped for another site only if the archive gets the placeholders`() async throws {

@@ -1,5 +1,6 @@
 // Which machine may come or go, and which chore is due, for each state of etcd's members.
 
+import PatroniDiagnostics
 import PatroniSupport
 import Testing
 
@@ -64,7 +65,7 @@ import Testing
         let condition = EtcdHealth(
             clusterStatus: survey("www"), localAddress: "10.0.0.1", newlyInstalledBinaryVersion: version)
         #expect(condition.pendingTask == nil)
-        #expect(condition.problems.first?.contains("running version 3.4.23 cannot be upgraded to it") == true)
+        #expect(condition.problems.first?.text.contains("running version 3.4.23 cannot be upgraded to it") == true)
     }
 
     @Test func `the operator is told of each member that is not well`() {
@@ -75,11 +76,11 @@ import Testing
         #expect(
             condition("wwd").summary == "etcd 3.4.23: 2 of 3 voting members responding, leader pg1, 0 B of 2.0 GB used."
         )
-        #expect(condition("wwd").problems.first?.hasPrefix("etcd on pg3 is not responding") == true)
-        #expect(condition("cdd").problems.first?.hasPrefix("etcd on pg1 has lost quorum") == true)
-        #expect(!condition("cdd").problems.contains { $0.contains("patroni remove") })
-        #expect(condition("cww").problems.first?.contains("Check its network connection") == true)
-        #expect(condition("wl").problems.first?.hasPrefix("pg2 has not finished joining") == true)
-        #expect(condition("ww").problems.first?.contains("--witness") == true)
+        #expect(condition("wwd").problems.first?.text.hasPrefix("etcd on pg3 is not responding") == true)
+        #expect(condition("cdd").problems.first?.text.hasPrefix("etcd on pg1 has lost quorum") == true)
+        #expect(!condition("cdd").problems.contains { $0.text.contains("patroni remove") })
+        #expect(condition("cww").problems.first?.text.contains("Check its network connection") == true)
+        #expect(condition("wl").problems.first?.text.hasPrefix("pg2 has not finished joining") == true)
+        #expect(condition("ww").problems.first?.text.contains("--witness") == true)
     }
 }

@@ -1,5 +1,6 @@
 // Input validation for etcd's settings, the upgrade path, disk space, metrics and alerts.
 
+import PatroniDiagnostics
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
@@ -90,7 +91,7 @@ import Testing
         #expect(condition.pendingTask == nil)
         condition.freeDiskBytesByMember = ["pg1": 100 << 20]
         #expect(condition.pendingTask == nil)
-        #expect(condition.problems.contains { $0.contains("of free disk space") })
+        #expect(condition.problems.contains { $0.text.contains("of free disk space") })
         condition.freeDiskBytesByMember = ["pg1": 200 << 20]
         #expect(condition.pendingTask == .defragment && condition.problems.isEmpty)
     }

@@ -1,6 +1,7 @@
 // What `init`, `join`, `leave` and patroni-care believe about etcd, on the installed one.
 
 import PatroniConfiguration
+import PatroniDiagnostics
 import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
@@ -106,7 +107,7 @@ import Testing
             guard condition.pendingTask == .clearNoSpaceAlarm else { throw NodeError("no alarm is seen") }
             return condition
         }
-        #expect(full.problems.contains { $0.hasPrefix("etcd has exceeded its quota") })
+        #expect(full.problems.contains { $0.text.hasPrefix("etcd has exceeded its quota") })
         let upkeep = EtcdMaintenance(admin: admin, host: pg1.host)
         var cramped = full
         cramped.freeDiskBytesByMember = ["pg1": 1 << 20]

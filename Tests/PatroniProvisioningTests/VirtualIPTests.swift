@@ -110,7 +110,7 @@ import Testing
         #expect(summary(nil, nil).holders.isEmpty && summary(nil, nil).problems.isEmpty)
         #expect(summary(holding, idle).holders == ["Virtual IP 10.0.0.10 is on pg1."])
         #expect(summary(holding, idle).problems.isEmpty)
-        #expect(summary(nil, idle).problems.first?.hasSuffix("Set virtual_ip.address on pg1.") == true)
+        #expect(summary(nil, idle).problems.first?.text.hasSuffix("Set virtual_ip.address on pg1.") == true)
         for (found, text) in [
             (summary(contested, holding), "more than one node (pg1, pg2)"),
             (summary(contested, idle), "02:00:00:00:00:09"),
@@ -118,14 +118,14 @@ import Testing
             (summary(holding, stopped), "not running on pg2"),
             (summary(holding, VirtualIPReport(unserved.json)), "pg2 does not listen"),
         ] {
-            #expect(found.problems.count == 1 && found.problems.allSatisfy { $0.contains(text) })
+            #expect(found.problems.count == 1 && found.problems.allSatisfy { $0.text.contains(text) })
         }
         let missing = summary(idle, idle).problems
-        #expect(missing.count == 2 && missing[0].hasPrefix("The leader pg1 does not hold"))
-        #expect(missing.last?.hasPrefix("The leader switches over after 10 s") == true)
-        #expect(summary(idle, stopped).problems.last?.contains("no other member can serve") == true)
+        #expect(missing.count == 2 && missing[0].text.hasPrefix("The leader pg1 does not hold"))
+        #expect(missing.last?.text.hasPrefix("The leader switches over after 10 s") == true)
+        #expect(summary(idle, stopped).problems.last?.text.contains("no other member can serve") == true)
         cluster.sync = SyncState(leader: "pg1", standbys: ["pg3"])
-        #expect(summary(idle, idle).problems.last?.contains("no synchronous standby can serve") == true)
+        #expect(summary(idle, idle).problems.last?.text.contains("no synchronous standby can serve") == true)
     }
 
     @Test(.fewAtATime, .enabled(if: SystemInfo.isSuperuser))

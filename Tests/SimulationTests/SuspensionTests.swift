@@ -70,6 +70,15 @@ import Testing
         expect(await events(of: 0, in: plan), has: Self.resumed, lacks: Self.ended)
     }
 
+    @Test(arguments: [["synchronous_mode": true], ["sealed_failover": "always"]] as [JSONObject], [61, 64, 68])
+    func `a frozen primary is killed after five seconds, whenever the next cycle is due`(mode: JSONObject, start: Int)
+        async
+    {
+        let (short, long) = (plan(mode, [(.serverFreeze(0), start, 5)]), plan(mode, [(.serverFreeze(0), start, 7)]))
+        expect(await events(of: 0, in: short), has: [], lacks: Self.ended + ["give-way"])
+        expect(await events(of: 0, in: long), has: ["give-way"], lacks: [])
+    }
+
     @Test(arguments: [4, 25])
     func `the fencer honours sealed_failover_silence in synchronous mode`(frozen: Int) async {
         let plan = plan(["synchronous_mode": true, "sealed_failover_silence": 15], [(.nodeFreeze(0), 61, frozen)])

@@ -13,8 +13,8 @@ import Testing
         ["PatroniConfiguration"],
         ["PatroniPorts"],
         // The loop and the simulator know nothing of HTTP and of libpq.
-        ["PatroniLoop", "PatroniDCSCore", "PatroniPostgres"],
-        ["PatroniAssessment", "PatroniHTTP", "PatroniSimulation", "PatroniWALRecovery"],
+        ["PatroniLoop", "PatroniDCSCore", "PatroniPostgres", "PatroniAssessment"],
+        ["PatroniHTTP", "PatroniSimulation", "PatroniWALRecovery"],
         ["PatroniDCS", "PatroniAPI", "PatroniMembers", "PatroniMajorUpgrade"],
         ["PatroniBackup"],
         ["PatroniAgent", "PatroniControl", "PatroniHelpers", "PatroniProvisioning"],

@@ -144,6 +144,9 @@ tests:
   input_series:
   - {series: 'patroni_postgres_running{scope="shop",name="pg1"}', values: 1x30}
   - {series: 'patroni_postgres_running{scope="shop",name="pg2"}', values: 1x5}
+  # pg3 has left the cluster.
+  - {series: 'patroni_postgres_running{scope="shop",name="pg3"}', values: 1x5}
+  - {series: 'patroni_problem{scope="shop",name="pg1",code="member-missing",level="warning",member="pg2"}', values: _x6 1x200}
   - {series: 'pg_stat_archiver_failed_count{scope="shop",instance="10.0.0.1:9187"}', values: 0+3x30}
   - {series: 'pg_stat_archiver_failed_count{instance="unrelated:9187"}', values: 0+3x30}
   alert_rule_test:
@@ -151,8 +154,14 @@ tests:
   - eval_time: 25m
     alertname: PatroniMemberMissing
     exp_alerts:
-    - exp_labels: {severity: warning, scope: shop}
-      exp_annotations: {summary: 'PostgreSQL is not running on all members of shop'}
+    - exp_labels: {severity: warning, scope: shop, member: pg2}
+      exp_annotations: {summary: 'The member pg2 is missing from shop'}
+  - eval_time: 3h
+    alertname: PatroniMemberMissing
+    exp_alerts:
+    - exp_labels: {severity: warning, scope: shop, member: pg2}
+      exp_annotations: {summary: 'The member pg2 is missing from shop'}
+  - {eval_time: 25m, alertname: PatroniProblem}
   - eval_time: 25m
     alertname: PatroniArchivingFails
     exp_alerts:
@@ -284,6 +293,14 @@ tests:
   - {series: 'patroni_problem{scope="shop",name="pg1",code="pending-restart",level="info"}', values: 1x30}
   - {series: 'patroni_volume_seconds_until_full{scope="shop",name="pg2",path="/data"}', values: 9000x30}
   - {series: 'patroni_volume_seconds_until_full{scope="shop",name="pg1",path="/data"}', values: 90000x30}
+  # A bulk load on pg3 is fast, but its volume is only 31 % full.
+  - {series: 'patroni_volume_seconds_until_full{scope="shop",name="pg3",path="/data"}', values: 900x30}
+  - {series: 'patroni_volume_size_bytes{scope="shop",name="pg1",path="/data"}', values: 100x30}
+  - {series: 'patroni_volume_available_bytes{scope="shop",name="pg1",path="/data"}', values: 20x30}
+  - {series: 'patroni_volume_size_bytes{scope="shop",name="pg2",path="/data"}', values: 100x30}
+  - {series: 'patroni_volume_available_bytes{scope="shop",name="pg2",path="/data"}', values: 20x30}
+  - {series: 'patroni_volume_size_bytes{scope="shop",name="pg3",path="/data"}', values: 100x30}
+  - {series: 'patroni_volume_available_bytes{scope="shop",name="pg3",path="/data"}', values: 69x30}
   alert_rule_test:
   - eval_time: 20m
     alertname: PatroniProblem

@@ -49,11 +49,10 @@ groups:
     labels: {severity: warning}
     annotations: {summary: 'PostgreSQL is not running on {{ $labels.name }} in {{ $labels.scope }}'}
   - alert: PatroniMemberMissing
-    expr: sum by (scope) (patroni_postgres_running)
-      < count by (scope) (group by (scope, name) (max_over_time(patroni_postgres_running[1h])))
+    expr: max by (scope, member) (patroni_problem and on (code) label_replace(vector(1), "code", "member-missing", "", ""))
     for: 10m
     labels: {severity: warning}
-    annotations: {summary: 'PostgreSQL is not running on all members of {{ $labels.scope }}'}
+    annotations: {summary: 'The member {{ $labels.member }} is missing from {{ $labels.scope }}'}
   - alert: PatroniReplicaNotStreaming
     expr: patroni_postgres_streaming == 0 and patroni_replica == 1
     for: 10m
@@ -103,13 +102,15 @@ groups:
     labels: {severity: warning}
     annotations: {summary: '{{ $labels.name }} in {{ $labels.scope }} cannot serve the virtual IP'}
   - alert: PatroniProblem
-    # This covers every code in docs/problems.md, including those of later releases.
-    expr: max by (scope, code, level, member) (patroni_problem unless on (level) label_replace(vector(1), "level", "info", "", ""))
+    # This covers the codes in docs/problems.md, including those of later releases.
+    expr: max by (scope, code, level, member) (patroni_problem unless on (level) label_replace(vector(1), "level", "info", "", "")
+      unless on (code) label_replace(vector(1), "code", "member-missing", "", ""))
     for: 10m
     labels: {severity: warning}
     annotations: {summary: '{{ $labels.scope }} has the problem {{ $labels.code }}: run "patronictl why"'}
   - alert: PatroniDiskFilling
     expr: min by (scope, name, path) (patroni_volume_seconds_until_full) < 4 * 3600
+      and min by (scope, name, path) (patroni_volume_available_bytes / patroni_volume_size_bytes) <= 0.25
     for: 10m
     labels: {severity: critical}
     annotations: {summary: 'The volume of {{ $labels.path }} on {{ $labels.name }} in {{ $labels.scope }} will be full within four hours'}

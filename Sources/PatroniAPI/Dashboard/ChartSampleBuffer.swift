@@ -12,7 +12,8 @@ struct ChartSampleBuffer {
 
     /// Adds a sample. It uses only the status that the HA loop has published, and queries no server.
     mutating func add(_ snapshot: StatusSnapshot, at now: WallTime) -> JSON {
-        var sample: JSONObject = ["t": .int(now.secondsSince1970), "leader": .null, "wal": .null]
+        var sample: JSONObject = ["t": .int(now.secondsSince1970), "wal": .null]
+        // Without the DCS, as after this agent's start, the leader is unknown rather than absent.
         if let cluster = snapshot.cluster {
             sample["leader"] = JSON(cluster.leaderName?.text)
             sample["wal"] = cluster.status.leaderLSN.map { .int(Int64(clamping: $0.rawValue)) } ?? .null

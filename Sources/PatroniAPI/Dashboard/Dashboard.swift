@@ -13,7 +13,8 @@ import PatroniSupport
 actor Dashboard {
     private let status: StatusHolder
     private let liveStatus: LiveStatusCache
-    private let writeProbeCache: WriteProbeCache
+    private let checks: LocalChecks
+    private let problemMonitor: ProblemMonitor
     private let backend: any APIBackend
     private let backups: (any BackupControl)?
     private let time: any TimeSource
@@ -36,14 +37,11 @@ actor Dashboard {
     private var updateTask: Task<Void, Never>?
 
     init(
-        _ status: StatusHolder, _ liveStatus: LiveStatusCache, _ writeProbeCache: WriteProbeCache,
-        _ backend: any APIBackend,
-        time: any TimeSource, backups: (any BackupControl)? = nil
+        _ status: StatusHolder, _ liveStatus: LiveStatusCache, _ checks: LocalChecks, _ problemMonitor: ProblemMonitor,
+        _ backend: any APIBackend, time: any TimeSource, backups: (any BackupControl)? = nil
     ) {
-        self.backups = backups
-        (self.status, self.liveStatus, self.writeProbeCache, self.backend, self.time) = (
-            status, liveStatus, writeProbeCache, backend, time
-        )
+        (self.status, self.liveStatus, self.checks, self.problemMonitor) = (status, liveStatus, checks, problemMonitor)
+        (self.backend, self.backups, self.time) = (backend, backups, time)
         Task { [weak self] in await self?.beginSampling() }
     }
 
@@ -127,13 +125,14 @@ actor Dashboard {
     // MARK: State
 
     private func collectState() async -> JSONObject {
-        let snapshot = await liveStatus.status(since: time.now - .seconds(1), timeout: .milliseconds(500)).snapshot
-        let page = await WhyPage(of: snapshot, backend: backend, backups: backups, health: localHealth, time: time)
+        let snapshot = await liveStatus.periodicStatus(timeout: .milliseconds(500)).snapshot
+        var page = await WhyPage(of: snapshot, backend: backend, backups: backups, health: localHealth, time: time)
+        page.absentMembers = await problemMonitor.updateMissingMembers()
         // If the DCS is unreachable and no cluster state is cached here yet, use the last state with a leader that the
         // HA loop read.
         if let cluster = snapshot.cluster ?? (lastCluster == nil ? snapshot.lastClusterWithLeader : nil) {
             lastCluster = cluster
-            absentMembers.update(with: cluster, at: time.wallTime)
+            absentMembers.update(with: cluster, snapshot.settings, at: time.wallTime)
         }
         pollPeers(snapshot)
         return DashboardView(
@@ -147,16 +146,18 @@ actor Dashboard {
         guard !isPollingPeers, let cluster = lastCluster, peerStatusCache.isStale(at: time.now) else { return }
         isPollingPeers = true
         let withStories = peerStatusCache.beginWhyPagePollIfDue(on: cluster.history?.rows.last?.timeline, at: time.now)
-        let (asking, known) = (DashboardPeerPoller(backend: backend, time: time), peerStatusCache.responses)
+        let (asking, known) = (
+            DashboardPeerPoller(backend: backend, time: time, requestsLeaderChanges: true), peerStatusCache.responses
+        )
         let others = absentMembers.allMembers.filter { $0.name != snapshot.name }
         let leader = cluster.leaderName
         Task {
             if leader == snapshot.name {
-                localWriteReport = await writeProbeCache.recentReport()
+                localWriteReport = await checks.writeReport(.periodic)
             } else {
                 localWriteReport = nil
             }
-            async let health = backend.checkHealth()
+            async let health = checks.health(.periodic)
             peerStatusCache.update(
                 await asking.poll(others, leader: leader, previous: known, includesHistory: withStories), at: time.now,
                 time.wallTime)

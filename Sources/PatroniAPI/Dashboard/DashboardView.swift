@@ -52,7 +52,7 @@ struct DashboardView {
 
     /// The leader changes from this member's flight record and from those of the other members.
     private var leaderChanges: [JSON] {
-        let stories = whyPage.flightLog.transitions.filter(\.isLeaderChange).map(\.json) + peerStatusCache.leaderChanges
+        let stories = whyPage.leaderChanges + peerStatusCache.leaderChanges
         return stories.sorted { ($0["began"]?.string ?? "") < ($1["began"]?.string ?? "") }.map(JSON.object)
     }
 
@@ -72,7 +72,8 @@ struct DashboardView {
     }
 
     private var settingRows: [JSON] {
-        let own = cluster?.configuration?.values ?? JSONObject()
+        var own = cluster?.configuration?.values ?? JSONObject()
+        for key in DynamicSettings.recordKeys { own[key] = nil }
         let defaults: [(String, JSON)] = [
             ("ttl", .int(snapshot.settings.ttl.wholeSeconds)),
             ("loop_wait", .int(snapshot.settings.loopWait.wholeSeconds)),

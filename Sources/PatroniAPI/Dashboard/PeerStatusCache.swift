@@ -33,7 +33,10 @@ struct PeerStatusCache {
         (self.responses, polledAt) = (responses, now)
     }
 
+    /// An older release reports only its last change.
     var leaderChanges: [JSONObject] {
-        responses.sorted { $0.key < $1.key }.compactMap { $0.value.whyResponse?["last_leader_change"]?.object }
+        responses.sorted { $0.key < $1.key }.compactMap(\.value.whyResponse).flatMap { page in
+            (page["leader_changes"]?.array ?? [page["last_leader_change"] ?? .null]).compactMap(\.object)
+        }
     }
 }

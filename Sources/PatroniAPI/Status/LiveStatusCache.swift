@@ -37,6 +37,12 @@ final class LiveStatusCache: Sendable {
     /// Returns the cached status without waiting, or nil if PostgreSQL has to be queried first.
     func cachedStatus(at now: Moment) -> RenderedStatus? { cachedStatus(since: now - Self.lifetime) }
 
+    /// Returns the status for a periodic reader. A replica's LSN is compared with the leader's, so it has to be current.
+    func periodicStatus(timeout: Duration) async -> RenderedStatus {
+        let lifetime = publishedStatus.current.server.isPrimary ? Freshness.periodic.lifetime : Self.lifetime
+        return await status(since: time.now - lifetime, timeout: timeout)
+    }
+
     /// Returns this member's status, using a PostgreSQL query that was sent at or after `since`. If the query times
     /// out, a result up to three seconds old is used instead. Without one, PostgreSQL is reported as unresponsive.
     func status(since: Moment, timeout: Duration) async -> RenderedStatus {

@@ -13,19 +13,19 @@ actor ProblemMonitor {
 
     private let status: StatusHolder
     private let liveStatus: LiveStatusCache
-    private let writeProbeCache: WriteProbeCache
+    private let checks: LocalChecks
     private let backend: any APIBackend
     private let backups: (any BackupControl)?
     private let time: any TimeSource
     /// Limits the load that unauthenticated clients can cause.
-    private let results: ProbeResultCache<[ClusterProblem]>
+    private let results: ProbeResultCache<WriteProbeKind, [ClusterProblem]>
     private var absentMembers = AbsentMemberTracker()
 
     init(
-        _ status: StatusHolder, _ liveStatus: LiveStatusCache, _ writeProbeCache: WriteProbeCache,
+        _ status: StatusHolder, _ liveStatus: LiveStatusCache, _ checks: LocalChecks,
         _ backend: any APIBackend, backups: (any BackupControl)?, time: any TimeSource
     ) {
-        (self.status, self.liveStatus, self.writeProbeCache) = (status, liveStatus, writeProbeCache)
+        (self.status, self.liveStatus, self.checks) = (status, liveStatus, checks)
         (self.backend, self.backups, self.time) = (backend, backups, time)
         results = ProbeResultCache(time: time)
     }
@@ -46,26 +46,39 @@ actor ProblemMonitor {
     /// Generates no WAL, so that it can run periodically. A replica therefore does not detect that writes fail.
     func assessWithoutWriting() async -> Assessment { await Assessment(facts(requestsTestWrite: false)) }
 
-    /// Records the registered members, and returns those that have disappeared. A call every `ttl` / 2 sees the key of
+    /// Records the registered members, and returns the record. A call every `ttl` / 2 sees the key of
     /// every member that fails.
     @discardableResult
-    func updateMissingMembers() -> [MemberName] {
-        if let cluster = status.current.cluster { absentMembers.update(with: cluster, at: time.wallTime) }
-        return absentMembers.absentSince.keys.sorted()
+    func updateMissingMembers() -> AbsentMemberTracker {
+        let snapshot = status.current
+        if let cluster = snapshot.cluster { absentMembers.update(with: cluster, snapshot.settings, at: time.wallTime) }
+        return absentMembers
+    }
+
+    /// Takes over the failed members that the other agents remember. Returns false if the DCS has not been read yet.
+    func adoptFailedMembers() async -> Bool {
+        let snapshot = status.current
+        guard let others = snapshot.cluster?.members.filter({ $0.name != snapshot.name }) else { return false }
+        let pages = await others.queryAll { [backend] in await backend.fetchJSON("why", from: $0) }
+        for case let page? in pages.values {
+            absentMembers.adopt(failedMembers: MemberDiagnosis(page: page).failedMembers)
+        }
+        return true
     }
 
     /// The leader never makes a test write for its own assessment, so that an idle cluster generates no WAL.
     private func facts(requestsTestWrite: Bool) async -> ClusterFacts {
-        let snapshot = await liveStatus.status(since: time.now - .seconds(1), timeout: .seconds(2)).snapshot
+        let snapshot = await liveStatus.periodicStatus(timeout: .seconds(2)).snapshot
         let receivedAt = time.wallTime
         let known = snapshot.cluster ?? snapshot.lastClusterWithLeader ?? Cluster()
-        absentMembers.update(with: known, at: time.wallTime)
+        absentMembers.update(with: known, snapshot.settings, at: time.wallTime)
         let others = absentMembers.allMembers.filter { $0.name != snapshot.name }
         async let peers = DashboardPeerPoller(backend: backend, time: time, requestsTestWrite: requestsTestWrite)
             .poll(others, leader: known.leaderName, previous: [:], includesHistory: true)
-        async let writes = writeProbeCache.recentReport(.readOnlyCheck)
-        let why = await WhyPage(
-            of: snapshot, backend: backend, backups: backups, health: backend.checkHealth(), time: time)
+        async let writes = checks.readOnlyWriteReport()
+        var why = await WhyPage(
+            of: snapshot, backend: backend, backups: backups, health: checks.health(.periodic), time: time)
+        why.absentMembers = absentMembers
         var responses = await peers
         responses[snapshot.name] = MemberResponse(
             status: .reachable(.object(StatusPage.json(snapshot, now: time.now))), whyResponse: .object(why.json),

@@ -19,7 +19,9 @@ struct WhyPage: Sendable {
     var health: MemberHealth?
     var stateSince: WallTime?
     /// The members whose keys have disappeared from the DCS. Without replication slots, the DCS has no trace of them.
-    var missingMembers: [MemberName] = []
+    var absentMembers = AbsentMemberTracker()
+    /// Whether the page lists the earlier leader changes too.
+    var includesLeaderChanges = false
 
     /// The maximum number of flight record entries in the `recent` list of the response.
     static let recentChangeLimit = 20
@@ -52,10 +54,15 @@ struct WhyPage: Sendable {
         if let etcdReport { out["etcd"] = etcdReport.json }
         if let backup { out["backup"] = backup.json }
         if let virtualIP { out["virtual_ip"] = virtualIP.json }
-        if !missingMembers.isEmpty { out["missing_members"] = .array(missingMembers.map { .string($0.text) }) }
+        for (key, names) in [("missing", absentMembers.missingMembers), ("failed", absentMembers.failedMembers)]
+        where !names.isEmpty { out["\(key)_members"] = .array(names.map { .string($0.text) }) }
+        if includesLeaderChanges { out["leader_changes"] = .array(leaderChanges.map(JSON.object)) }
         if let lastKnownCluster { out["remembered"] = .object(lastKnownCluster) }
         return out
     }
+
+    /// The dashboard shows the last ten timelines.
+    var leaderChanges: [JSONObject] { flightLog.transitions.filter(\.isLeaderChange).suffix(10).map(\.json) }
 
     /// The members' API URLs and the cluster settings from the last successful DCS read. `patronictl` uses them to find
     /// the members while the DCS is unreachable.

@@ -25,7 +25,8 @@ extension Preflight {
         let summary = VirtualIPSummary(reports: reports, cluster: cluster ?? Cluster())
         let name = "virtual IP"
         guard summary.problems.isEmpty else {
-            return summary.holders.map { .ok(name, $0) } + summary.problems.map { PreflightFinding(name, .warning, $0) }
+            return summary.holders.map { .ok(name, $0) }
+                + summary.problems.map { PreflightFinding(name, .warning, $0.text) }
         }
         let unassigned = "No reachable member holds virtual IP \(own.configured.joinedAsList("or"))."
         return (summary.holders.isEmpty ? [unassigned] : summary.holders).map { .ok(name, $0) }

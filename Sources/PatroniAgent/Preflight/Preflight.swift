@@ -71,7 +71,7 @@ struct Preflight: Sendable {
             let report = await EtcdReport.read(scope: localConfiguration.scope, by: localConfiguration.name, time: time)
         else { return [] }
         return (report.summary.isEmpty ? [] : [.ok("etcd", report.summary)])
-            + report.problems.map { PreflightFinding("etcd", .warning, $0) }
+            + report.problems.map { PreflightFinding("etcd", .warning, $0.text) }
     }
 
     private var configurationFindings: [PreflightFinding] {

@@ -1,33 +1,32 @@
 // The problems and summaries that the members report about backups.
 
 import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniSupport
 
 extension Assessment {
-    var backupProblems: [String] {
+    var backupProblems: [ClusterProblem] {
         let isManaged = facts.cluster.configuration?.values["backup"]?["repository"]?.string?.isEmpty == false
-        return reachableMembers.flatMap { member -> [String] in
-            let response = facts.responses[member.name]
-            if let report = response?.whyResponse?["backup"] {
-                return (report["problems"]?.array ?? []).compactMap(\.string)
-            }
-            guard isManaged, response?.whyResponse != nil || response?.statusPage?["program"] == nil else { return [] }
+        return reachableMembers.flatMap { member -> [ClusterProblem] in
+            let diagnosis = diagnosis(of: member.name)
+            if let report = diagnosis?.backup { return report.problems }
+            guard isManaged, diagnosis != nil || status(of: member.name)?.reportsProgram == false else { return [] }
             return [
-                """
-                \(member.name) ignores the backup settings, so it does not archive WAL as a primary. Upgrade its \
-                agent, or check its log for an invalid setting.
-                """
+                ClusterProblem(
+                    .backup,
+                    message: "\(member.name) ignores the backup settings, so it does not archive WAL as a primary.",
+                    advice: "Upgrade its agent, or check its log for an invalid setting.")
             ]
         }
     }
 
     var backupSummaries: [String] {
         reachableMembers.flatMap { member -> [String] in
-            let report = facts.responses[member.name]?.whyResponse?["backup"]
-            let copy = report?["copy"]?.string.map {
+            let report = diagnosis(of: member.name)?.backup
+            let copy = report?.copyDirectory.map {
                 "\(member.name) has a restored copy in \"\($0)\". To delete it, run \"patronictl restore --delete-copy\"."
             }
-            return [report?["summary"]?.string, copy].compactMap(\.self)
+            return [report?.summary, copy].compactMap(\.self)
         }
     }
 }

@@ -6,13 +6,8 @@ import PatroniDiagnostics
 import PatroniSupport
 
 extension Assessment {
-    /// Returns the member's data or WAL directory if its volume is full.
-    func directoryOnFullVolume(of name: MemberName) -> String? {
-        facts.responses[name]?.whyResponse?["full_volume"]?.string
-    }
-
-    /// The member's `recovery_min_apply_delay`; nil if replay is not delayed.
-    func applyDelay(of name: MemberName) -> String? { facts.responses[name]?.whyResponse?["apply_delay"]?.string }
+    func directoryOnFullVolume(of name: MemberName) -> String? { diagnosis(of: name)?.directoryOnFullVolume }
+    func applyDelay(of name: MemberName) -> String? { diagnosis(of: name)?.applyDelay }
 
     func fullVolumeProblem(of name: MemberName) -> ClusterProblem? {
         directoryOnFullVolume(of: name).map { path in
@@ -27,11 +22,10 @@ extension Assessment {
 
     /// Returns the step with which a stopped member is rejoining the cluster.
     func rejoinProblem(of name: MemberName) -> ClusterProblem? {
-        let page = facts.responses[name]?.whyResponse
-        guard let step = page?["rejoining"]?.string, ReportedMemberProblem(page: page) == nil else { return nil }
+        guard let step = diagnosis(of: name)?.rejoinStep, diagnosis(of: name)?.problem == nil else { return nil }
         return ClusterProblem(
-            .replicaStarting, on: name, shortLabel: step == "rewind" ? "rewinding" : "crash recovery",
-            message: step == "rewind"
+            .replicaStarting, on: name, shortLabel: step == .rewind ? "rewinding" : "crash recovery",
+            message: step == .rewind
                 ? "\(name) is being rewound with pg_rewind."
                 : "\(name) is running crash recovery or comparing its timeline with the leader's.",
             advice: "Do not restart its agent. This can take long on a large database.")
@@ -39,7 +33,7 @@ extension Assessment {
 
     /// An agent starts PostgreSQL only after its first DCS request has succeeded or timed out.
     func firstDCSContactProblem(of name: MemberName) -> ClusterProblem? {
-        guard health(of: name) != nil, facts.responses[name]?.statusPage?["dcs_last_seen"]?.int == 0 else { return nil }
+        guard health(of: name) != nil, status(of: name)?.hasNeverReachedDCS == true else { return nil }
         return ClusterProblem(
             .memberWithoutDCS, on: name, shortLabel: "waiting for the DCS",
             message: "PostgreSQL on \(name) is stopped, and its agent has not reached the DCS since it started.",
@@ -48,7 +42,7 @@ extension Assessment {
 
     /// Returns the stall that the replica or its upstream server has detected.
     func stallProblem(of name: MemberName) -> ClusterProblem? {
-        facts.responses.keys.sorted().filter { facts.responses[$0]?.statusPage != nil }
+        facts.responses.keys.sorted().filter { status(of: $0) != nil }
             .flatMap { health(of: $0)?.problems ?? [] }
             .first { $0.member == name && [.replicationStalled, .replayStalled].contains($0.code) }
     }
@@ -59,7 +53,7 @@ extension Assessment {
 
     /// Advises waiting only while the member's state is new.
     func waitingAdvice(for name: MemberName) -> String {
-        guard let since = facts.responses[name]?.whyResponse?["state_since"]?.wallTime else {
+        guard let since = diagnosis(of: name)?.stateSince else {
             return Self.checkLogIfPersistent(on: name)
         }
         let duration = age(of: since, at: name)
@@ -75,10 +69,20 @@ extension Assessment {
         }
     }
 
+    /// One line for each reason why the log of some members was not checked.
+    var uncheckedLogNotes: [String] {
+        let obstacles = reachableMembers.compactMap { member in
+            health(of: member.name)?.logCheckObstacle.map { (name: member.name.text, reason: $0) }
+        }
+        return Dictionary(grouping: obstacles, by: \.reason).map { reason, members in
+            "Errors in PostgreSQL's log are not checked on \(members.map(\.name).joinedAsList("and")), because \(reason)."
+        }.sorted()
+    }
+
     /// Returns a problem if the member's base backup has failed. The member's state does not show the failure, because
     /// the agent keeps retrying.
     func cloneProblem(of name: MemberName) -> ClusterProblem? {
-        guard let reason = facts.responses[name]?.whyResponse?["clone_failure"]?.string else { return nil }
+        guard let reason = diagnosis(of: name)?.cloneFailure else { return nil }
         let advice =
             reason.contains("checksum")
             ? """

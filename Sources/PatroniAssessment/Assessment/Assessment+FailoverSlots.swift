@@ -5,23 +5,22 @@ import PatroniDiagnostics
 import PatroniSupport
 
 extension Assessment {
-    var failoverSlotWarnings: [String] {
-        func capabilities(of name: MemberName) -> HandoverCapabilities? {
-            facts.responses[name]?.whyResponse.map(HandoverCapabilities.init)
-        }
-        guard let leader = facts.cluster.leaderName.flatMap(capabilities) else { return [] }
-        var warnings: [String] = []
+    var failoverSlotProblems: [ClusterProblem] {
+        guard let leader = facts.cluster.leaderName.flatMap(diagnosis)?.capabilities else { return [] }
+        var problems: [ClusterProblem] = []
         for member in facts.cluster.members where member.isEligibleForPromotion {
-            for case .failoverSlots(let slots) in leader.losses(handingOverTo: capabilities(of: member.name) ?? leader)
-            {
-                warnings += slots.sorted().map { slot in
-                    """
-                    Failover slot "\(slot)" is not synchronized on \(member.name), and is lost if that member is \
-                    promoted. Check that the slot's consumer is running.
-                    """
+            let candidate = diagnosis(of: member.name)?.capabilities ?? leader
+            for case .failoverSlots(let slots) in leader.losses(handingOverTo: candidate) {
+                problems += slots.sorted().map { slot in
+                    ClusterProblem(
+                        .slotUnusable, about: slot,
+                        message: """
+                            Failover slot "\(slot)" is not synchronized on \(member.name), and is lost if that member is \
+                            promoted.
+                            """, advice: "Check that the slot's consumer is running.")
                 }
             }
         }
-        return warnings
+        return problems
     }
 }

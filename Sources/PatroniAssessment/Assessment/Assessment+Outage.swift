@@ -16,7 +16,8 @@ extension Assessment {
             """
             Stop the clients' writes to all but one. The agents demote each primary without the leader lock\
             \(settings.isPaused ? " when maintenance mode ends" : ""), which discards its new commits, so save those first.
-            """, details: leader.map { ["\($0.name) holds the leader lock."] } ?? [])
+            """, details: leader.map { ["\($0.name) holds the leader lock."] } ?? []
+        ).presenting([maintenanceModeProblem])
     }
 
     var noDataHeadline: Headline {
@@ -57,10 +58,5 @@ extension Assessment {
         }
     }
 
-    /// Returns `details`, preceded by one line with advice for each full volume.
-    func addingFullVolumes(to details: [String]) -> [String] {
-        let problems = members.compactMap { fullVolumeProblem(of: $0.name) }
-        let messages = problems.map(\.message)
-        return problems.map { "\($0.message) \($0.advice)" } + details.filter { !messages.contains($0) }
-    }
+    var fullVolumeProblems: [ClusterProblem] { members.compactMap { fullVolumeProblem(of: $0.name) } }
 }

@@ -20,7 +20,7 @@ extension Assessment {
         let candidates = outage == nil ? candidateProblems : []
         let all =
             clusterWideProblems + replicaProblems + candidates + reachableMembers.flatMap(reportedProblems)
-            + sourceProblems + unreadyNodeProblems + componentProblems + pendingRestartProblems
+            + watchdogProblems + sourceProblems + unreadyNodeProblems + componentProblems + pendingRestartProblems
         return all.filter { $0.severity != .info } + all.filter { $0.severity == .info }
     }
 
@@ -45,14 +45,7 @@ extension Assessment {
         }
         guard let leader else { return problems }
         if let problem = fullVolumeProblem(of: leader.name) { problems.append(problem) }
-        if settings.isPaused {
-            problems.append(
-                ClusterProblem(
-                    .maintenanceMode,
-                    message: "Maintenance mode is on, so there is no automatic failover if \(leader.name) fails.",
-                    advice: "Turn it off when the maintenance is complete\(actionHint(hotkey: "p", command: "resume"))."
-                ))
-        }
+        if let maintenanceModeProblem { problems.append(maintenanceModeProblem) }
         if settings.isSynchronous, !settings.isStandbyCluster, let level = health(of: leader.name)?.levelWithoutStandbys
         {
             problems.append(
@@ -64,48 +57,37 @@ extension Assessment {
         return problems
     }
 
-    private var candidateProblems: [ClusterProblem] {
-        guard let leader, failoverCandidates.isEmpty, members.count > 1,
-            facts.cluster.unreadablePlanKey == nil
-        else { return [] }
-        let hasPotentialStandby = facts.cluster.members.contains { $0.name != leader.name && $0.tags.canBeSynchronous }
-        let advice =
-            if !replicaProblems.isEmpty || reachableMembers.contains(where: hasLostDCS) {
-                ""
-            } else if delayedReplicaNotes.count == members.count - 1 {
-                "All replicas are delayed. Add a replica without recovery_min_apply_delay."
-            } else if lacksSynchronousStandby, hasPotentialStandby {
-                "There is no synchronous standby. If this lasts longer than a few seconds, check the log on \(leader.name)."
-            } else if lacksSynchronousStandby {
-                "No replica can be a synchronous standby. Remove the nosync or sync_priority tag from a replica."
-            } else {
-                "The replicas' tags prevent promotion. Remove the nofailover tag from a replica, or add a replica."
-            }
-        let message = "No replica can be promoted if \(leader.name) fails."
-        return [ClusterProblem(.noFailoverCandidate, message: message, advice: advice)]
+    var maintenanceModeProblem: ClusterProblem? {
+        guard settings.isPaused, let leader else { return nil }
+        return ClusterProblem(
+            .maintenanceMode,
+            message: "Maintenance mode is on, so there is no automatic failover if \(leader.name) fails.",
+            advice: "Turn it off when the maintenance is complete\(actionHint(hotkey: "p", command: "resume")).")
     }
 
-    func health(of name: MemberName) -> MemberHealth? { MemberHealth(page: facts.responses[name]?.whyResponse) }
+    func diagnosis(of name: MemberName) -> MemberDiagnosis? { facts.responses[name]?.diagnosis }
+    func status(of name: MemberName) -> ReportedStatus? { facts.responses[name]?.reportedStatus }
+    func health(of name: MemberName) -> MemberHealth? { diagnosis(of: name)?.health }
 
     /// The problems that the member's agent has found, unless the assessment already contains them.
     private func reportedProblems(of member: Member) -> [ClusterProblem] {
-        let (name, response) = (member.name, facts.responses[member.name])
-        let managedSlots = response?.statusPage?["slot_problems"]?.object?.pairs ?? []
+        let name = member.name
+        let managedSlots = (status(of: name)?.slotProblems ?? [:]).sorted { $0.key < $1.key }
         var problems = (health(of: name)?.problems ?? []).filter { problem in
             switch problem.code {
-            case .archivingFails: response?.whyResponse?["backup"]?["problems"]?.array?.isEmpty != false
+            case .archivingFails: diagnosis(of: name)?.backup?.problems.isEmpty != false
             case .clientsRejected:
                 // A replica's failed login is reported as that replica's problem.
-                !replicaProblems.contains { $0.message.contains(problem.message.split(separator: ": ").last ?? "") }
-            case .slotUnusable: !managedSlots.contains { problem.message.contains("\"\($0.key)\"") }
+                problem.subject != ClusterProblem.replicationLoginSubject || replicaProblems.isEmpty
+            case .slotUnusable: !managedSlots.contains { $0.key == problem.subject }
             case .checkFailed: !member.isLeader || outage == nil
-            case .diskFilling:
-                directoryOnFullVolume(of: name) == nil || !problem.advice.hasPrefix(VolumeReport.generalAdvice)
+            // Without a cause, the report of a full volume has the same information.
+            case .diskFilling: directoryOnFullVolume(of: name) == nil || problem.subject != nil
             default: !members.contains { $0.problem == problem }
             }
         }
         for (slot, state) in managedSlots {
-            problems.append(ClusterProblem(slot: slot, on: name, state: state.string ?? "", isLeader: member.isLeader))
+            problems.append(ClusterProblem(slot: slot, on: name, state, isLeader: member.isLeader))
         }
         if let delay = applyDelay(of: name), !member.isLeader,
             facts.cluster.member(name)?.isEligibleForPromotion == true
@@ -118,7 +100,7 @@ extension Assessment {
                         "Remove the setting, or tag \(name) as a delayed replica with nofailover, nosync and noloadbalance."
                 ))
         }
-        if let error = response?.whyResponse?["dcs_write_error"]?.string, !hasLostDCS(member), facts.dcsError == nil {
+        if let error = diagnosis(of: name)?.dcsWriteError, !hasLostDCS(member), facts.dcsError == nil {
             let remedy =
                 error.contains("space exceeded") ? "Compact and defragment etcd, and disarm its alarm" : "Fix the DCS"
             problems.append(
@@ -134,7 +116,7 @@ extension Assessment {
                 ClusterProblem(
                     .memberWithoutDCS, on: name, message: "\(name) cannot reach the DCS, so it cannot be promoted.",
                     advice: "Check its network and its DCS credentials."))
-        } else if let trouble = ReportedMemberProblem(page: response?.whyResponse) {
+        } else if let trouble = diagnosis(of: name)?.problem {
             problems.append(
                 ClusterProblem(.other, on: name, message: "\(name) reports: \(trouble.text)".withFullStop, advice: ""))
         }
@@ -153,11 +135,8 @@ extension Assessment {
     }
 
     private var componentProblems: [ClusterProblem] {
-        let texts: [(ProblemCode, [String])] = [
-            (.virtualIP, virtualIPSummary.problems), (.sitePolicy, facts.cluster.crossSiteWarnings(settings)),
-            (.etcd, etcdProblems), (.backup, backupProblems), (.slotUnusable, failoverSlotWarnings),
-        ]
-        return texts.flatMap { code, texts in texts.map { ClusterProblem(code, text: $0) } }
+        virtualIPSummary.problems + facts.cluster.crossSiteProblems(settings) + etcdProblems + backupProblems
+            + failoverSlotProblems
     }
 
     private var pendingRestartProblems: [ClusterProblem] {

@@ -1,43 +1,59 @@
 // Reports the conditions under which `synchronous_cross_site` does not have its intended effect.
 
 import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniHA
 import PatroniSupport
 
 extension Cluster {
-    /// Returns one message with advice for each way in which the cluster deviates, or could silently deviate, from
+    /// Returns one problem for each way in which the cluster deviates, or could silently deviate, from
     /// `synchronous_cross_site` (NEXT-025, NEXT-046).
-    func crossSiteWarnings(_ settings: ClusterSettings) -> [String] {
+    func crossSiteProblems(_ settings: ClusterSettings) -> [ClusterProblem] {
+        crossSiteWarnings(settings).map { ClusterProblem(.sitePolicy, message: $0.message, advice: $0.advice) }
+    }
+
+    private typealias Warning = (message: String, advice: String)
+
+    private func crossSiteWarnings(_ settings: ClusterSettings) -> [Warning] {
         guard settings.crossSiteMode != .any, !settings.isStandbyCluster else { return [] }
         let setting = "synchronous_cross_site=\(settings.crossSiteMode.rawValue)"
         guard settings.isSynchronous else {
-            return ["\(setting) has no effect without synchronous replication. Set synchronous_mode to on or quorum."]
+            return [
+                ("\(setting) has no effect without synchronous replication.", "Set synchronous_mode to on or quorum.")
+            ]
         }
         let possibleLeaders = members.filter { $0.isEligibleForPromotion || $0.name == leaderName }
-        let warnings = possibleLeaders.compactMap { member -> String? in
+        let warnings = possibleLeaders.compactMap { member -> Warning? in
             // Only patroni-swift publishes its fencing mechanisms. Its older releases publish no site.
             guard member.site == nil || member.fencingMechanisms == nil else { return nil }
             let cause = member.site == nil ? "reports no site" : "runs Patroni"
             let effect = member.name == leaderName ? "is not enforced" : "ends if it becomes the leader"
-            return """
-                \(member.name) \(cause), so \(setting) \(effect). Set "site" on \(member.name) and restart it with \
-                this release of the agent\(member.name == leaderName ? "" : ", or tag it nofailover").
-                """
+            let alternative = member.name == leaderName ? "" : ", or tag it nofailover"
+            return (
+                "\(member.name) \(cause), so \(setting) \(effect).",
+                "Set \"site\" on \(member.name) and restart it with this release of the agent\(alternative)."
+            )
         }
         let policy = CrossSitePolicy(settings.crossSiteMode, primarySite: leaderMember?.site)
-        return warnings + spellingWarnings + synchronousCommitWarnings(for: setting)
-            + members.filter { sync.commitsWait(for: $0.name, onLeader: leaderName) && !policy.allows($0.site) }.map {
-                "\(setting) is not in effect yet, because \($0.name) is still a synchronous standby. Check the leader's log."
-            }
+        let remaining = members.filter {
+            sync.commitsWait(for: $0.name, onLeader: leaderName) && !policy.allows($0.site)
+        }
+        .map { member -> Warning in
+            (
+                "\(setting) is not in effect yet, because \(member.name) is still a synchronous standby.",
+                "Check the leader's log."
+            )
+        }
+        return warnings + spellingWarnings + synchronousCommitWarnings(for: setting) + remaining
     }
 
-    private var spellingWarnings: [String] {
-        Dictionary(grouping: sites.map(\.text)) { $0.lowercased() }.values.filter { $0.count > 1 }.map {
-            "Sites \($0.joinedAsList("and")) differ only in case, but count as separate sites. Correct \"site\"."
-        }.sorted()
+    private var spellingWarnings: [Warning] {
+        Dictionary(grouping: sites.map(\.text)) { $0.lowercased() }.values.filter { $0.count > 1 }
+            .map { "Sites \($0.joinedAsList("and")) differ only in case, but count as separate sites." }.sorted()
+            .map { ($0, "Correct \"site\".") }
     }
 
-    private func synchronousCommitWarnings(for setting: String) -> [String] {
+    private func synchronousCommitWarnings(for setting: String) -> [Warning] {
         let section = configuration?.values["postgresql"]
         guard
             let value = section?["parameters_primary"]?["synchronous_commit"]
@@ -45,7 +61,10 @@ extension Cluster {
             ["local", "off", "false", "no", "0"].contains((value.string ?? value.text()).lowercased())
         else { return [] }
         return [
-            "\(setting) does not protect commits, because they do not wait for a standby. Set synchronous_commit to on."
+            (
+                "\(setting) does not protect commits, because they do not wait for a standby.",
+                "Set synchronous_commit to on."
+            )
         ]
     }
 }

@@ -8,7 +8,7 @@ extension Assessment {
     private var standbyLeader: Member? { settings.isStandbyCluster ? leader : nil }
     private var source: SourceReport? { standbyLeader.flatMap { health(of: $0.name)?.source } }
     private var standbyLeaderProblem: ReportedMemberProblem? {
-        standbyLeader.flatMap { ReportedMemberProblem(page: facts.responses[$0.name]?.whyResponse) }
+        standbyLeader.flatMap { diagnosis(of: $0.name)?.problem }
     }
 
     /// The lag behind the source, and the delay that might explain it.
@@ -53,13 +53,13 @@ extension Assessment {
     }
 
     var notReceivingHeadline: Headline? {
-        guard let leader = standbyLeader, let page = facts.responses[leader.name]?.statusPage else { return nil }
+        guard let leader = standbyLeader, let status = status(of: leader.name) else { return nil }
         if source?.isPromotionLossless == true {
             return Headline(
                 .bad, "Neither site accepts writes, because both are standby clusters. Standby leader: \(leader.name).",
                 "This cluster has all WAL. Run \"patronictl promote-cluster\" at one of the two sites.")
         }
-        guard page["replication_state"]?.string == nil else { return nil }
+        guard status.replicationState == nil else { return nil }
         // PostgreSQL starts no WAL receiver while a commit is waiting for the delay.
         if applyDelay(of: leader.name) != nil, standbyLeaderProblem == nil, source?.lag != nil { return nil }
         let hosts = settings.standbyCluster?.hosts.map { " (\($0))" } ?? ""

@@ -6,8 +6,8 @@ import PatroniSupport
 
 extension Assessment {
     package var virtualIPSummary: VirtualIPSummary {
-        let responses = facts.responses.filter { $0.value.statusPage != nil && $0.value.whyResponse != nil }
+        let responses = facts.responses.filter { $0.value.reportedStatus != nil && $0.value.diagnosis != nil }
         return VirtualIPSummary(
-            reports: responses.mapValues { VirtualIPReport($0.whyResponse?["virtual_ip"]) }, cluster: facts.cluster)
+            reports: responses.mapValues { $0.diagnosis?.virtualIP }, cluster: facts.cluster)
     }
 }

@@ -3,6 +3,7 @@
 
 import PatroniClusterModel
 import PatroniDiagnostics
+import PatroniHA
 import PatroniSupport
 
 package struct Assessment: Sendable {
@@ -14,8 +15,9 @@ package struct Assessment: Sendable {
         /// The member's agent is not responding. Its PostgreSQL might still be running.
         package var isUnreachable = false
         package var problem: ClusterProblem?
-        /// Whether this replica is eligible for promotion if the leader fails.
-        package var isFailoverCandidate = false
+        /// Why this replica would not be promoted if the leader failed.
+        var promotionObstacle: PromotionObstacle?
+        package var isFailoverCandidate: Bool { !isLeader && promotionObstacle == nil }
         /// The larger of the replay lag and the receive lag.
         package var lag: ByteCount?
         /// Whether this member is the leader and either its agent is unreachable or its PostgreSQL is not running. In
@@ -48,12 +50,17 @@ package struct Assessment: Sendable {
         members = rows.map { assessMember($0, leader: leading) }
         for (name, since) in facts.absentSince {
             members.append(
-                facts.responses[name]?.statusPage == nil ? absentMember(name, since) : runningMemberWithoutKey(name))
+                status(of: name) == nil ? absentMember(name, since) : runningMemberWithoutKey(name))
         }
         for name in membersAbsentBeforeObservation { members.append(absentMember(name, nil)) }
         let departed = Set((etcdReports.first?.departedNodes ?? []).map { MemberName($0).slotName })
-        members.removeAll { $0.overviewRow == nil && $0.isUnreachable && departed.contains($0.name.slotName) }
+        members.removeAll {
+            $0.overviewRow == nil && $0.isUnreachable
+                && (departed.contains($0.name.slotName) || facts.settings.isRemoved($0.name))
+        }
         members.sort { $0.isLeader != $1.isLeader ? $0.isLeader : $0.name < $1.name }
+        let obstacles = promotionObstaclesOfReplicas()
+        for index in members.indices { members[index].promotionObstacle = obstacles[members[index].name] }
     }
 
     func actionHint(hotkey letter: Character, command: String) -> String {
@@ -68,12 +75,17 @@ package struct Assessment: Sendable {
                 advice: "Check that patroni is running on \(name) and can reach the DCS.", isSevere: true)
             return Member(name: name, isUnreachable: true, problem: trouble)
         }
+        let removed = ((settings.removedMembers ?? []) + [name]).map(\.text).joined(separator: ",")
+        let removal =
+            etcdReports.isEmpty
+            ? "run \"patronictl edit-config -s removed_members=\(removed)\"" : "run \"patroni remove \(name)\""
         let length = since.map { (facts.observedAt - $0).roundedDescription }
         let trouble = ClusterProblem(
             .memberMissing, on: name, shortLabel: "missing" + (length.map { " for \($0)" } ?? ""),
             message: length.map { "\(name) has been missing from the DCS for \($0)." }
                 ?? "\(name) is missing from the DCS.",
-            advice: "Check that its node is up and patroni is running.", isSevere: true)
+            advice: "Check that its node is up and patroni is running. If it will not return, \(removal).",
+            isSevere: true)
         return Member(name: name, isUnreachable: true, problem: trouble)
     }
 
@@ -91,8 +103,7 @@ package struct Assessment: Sendable {
     private var membersAbsentBeforeObservation: [MemberName] {
         let known = Set(members.map(\.name.slotName))
         let cluster = facts.cluster
-        let reported = facts.responses.values.flatMap { $0.whyResponse?["missing_members"]?.array ?? [] }
-            .compactMap { $0.string.map { MemberName($0) } }.sorted()
+        let reported = facts.responses.values.flatMap { $0.diagnosis?.missingMembers ?? [] }.sorted()
         let names =
             (cluster.history?.rows ?? []).compactMap(\.newLeader) + (cluster.failsafe ?? [:]).keys.sorted()
             + cluster.sync.standbys + reported
@@ -124,28 +135,7 @@ package struct Assessment: Sendable {
             member.lag = [progress.furthest, progress.received, progress.replayed].compactMap(\.lag).max()
         }
         member.problem = replicaProblem(of: row, leader: leader, member: member)
-        let mayLead = facts.cluster.member(row.name)?.isEligibleForPromotion ?? false
-        let isSafe = !settings.isSynchronous || row.role == .syncStandby || row.role == .quorumStandby
-        // A replica remains a failover candidate if its replay is paused, because promotion replays all received WAL.
-        // It also remains one if it is not streaming but its lag is within `maximum_lag_on_failover`.
-        let isHarmless =
-            member.problem?.code == .replayStalled || isWithinMaximumLag(row) && row.rebuild?.step != .replay
-        // A delayed replica that is not streaming has no reported problem, but can still lag too much to be promoted.
-        let isStalled = applyDelay(of: row.name) != nil && row.state != "streaming" && !isWithinMaximumLag(row)
-        let isFit = member.problem == nil && !isStalled || isHarmless && member.problem?.isSevere == false
-        let isOutdated = row.timeline.map { own in leader?.timeline.map { own < $0 } ?? false } ?? false
-        let isConnected = !member.isUnreachable && (facts.dcsError != nil || !hasLostDCS(member))
-        member.isFailoverCandidate =
-            isFit && !isOutdated && isConnected && mayLead && isSafe && facts.cluster.unreadablePlanKey == nil
         return member
-    }
-
-    /// Whether the replica is running and its lag is at most `maximum_lag_on_failover`.
-    private func isWithinMaximumLag(_ row: ClusterOverview.Row) -> Bool {
-        guard ["running", "in archive recovery"].contains(row.state), let lag = row.progress?.furthest.lag else {
-            return false
-        }
-        return lag <= settings.maximumLagOnFailover
     }
 
     /// Returns the problem of a replica, or nil if it is healthy.
@@ -179,7 +169,7 @@ package struct Assessment: Sendable {
         let leaderRuns = leader.map { facts.responses[$0.name]?.requestError == nil && $0.state != "stopped" } ?? false
         let isArchiveOnly = facts.cluster.member(name)?.tags.isArchiveOnly ?? false
         let lacksStream = leaderRuns && row.state != "streaming" && !isArchiveOnly
-        let reason = lacksStream ? ReportedMemberProblem(page: facts.responses[name]?.whyResponse) : nil
+        let reason = lacksStream ? diagnosis(of: name)?.problem : nil
         // It is normal for a delayed replica not to stream. After a restart or a timeline switch, PostgreSQL streams
         // only when it has replayed the WAL that it already has.
         if isDelayed, lacksStream, reason == nil { return nil }
@@ -224,7 +214,7 @@ package struct Assessment: Sendable {
     }
 
     private func isStreaming(_ name: MemberName, from leader: MemberName) -> Bool {
-        facts.responses[leader]?.streamingReplicas.contains { MemberName($0.name).matches(name) } ?? false
+        status(of: leader)?.streams.contains { $0.name.matches(name) } ?? false
     }
 
     private func unreachableProblem(of name: MemberName, _ leader: ClusterOverview.Row?) -> ClusterProblem {
@@ -251,7 +241,7 @@ package struct Assessment: Sendable {
     }
 
     private func rebuildProblem(of row: ClusterOverview.Row) -> ClusterProblem? {
-        let method = facts.responses[row.name]?.whyResponse?["rebuild_method"]?.string
+        let method = diagnosis(of: row.name)?.rebuildMethod
         return row.rebuild.map {
             ClusterProblem(
                 .replicaRebuilding, on: row.name, shortLabel: "rebuilding, \($0.percentage)%",
@@ -294,7 +284,7 @@ package struct Assessment: Sendable {
         of name: MemberName, reason: String, state: String = MemberState.startFailed.rawValue
     ) -> ClusterProblem {
         let summary = "PostgreSQL on \(name) \(Self.statePhrase(state))"
-        let needsReinit = ReportedMemberProblem(page: facts.responses[name]?.whyResponse)?.needsReinit == true
+        let needsReinit = diagnosis(of: name)?.problem?.needsReinit == true
         if let (why, cure) = reinitAdvice(for: name, in: reason, needsReinit: needsReinit) {
             return ClusterProblem(
                 .needsReinit, on: name, shortLabel: "needs reinit", message: "\(summary): \(why)".withFullStop,
@@ -319,23 +309,22 @@ package struct Assessment: Sendable {
 
     /// Returns why PostgreSQL is down on the member, using PostgreSQL's own error message if there is one.
     func postgresFailureReason(of name: MemberName) -> String? {
-        let why = facts.responses[name]?.whyResponse
-        let failure = why?["last_failure"]
+        let (trouble, failure) = (diagnosis(of: name)?.problem, diagnosis(of: name)?.lastFailure)
         // If the member has to be reinitialized, report that instead of the start failures that result from it.
-        if let trouble = ReportedMemberProblem(page: why), trouble.needsReinit { return trouble.text }
+        if let trouble, trouble.needsReinit { return trouble.text }
         switch facts.cluster.member(name)?.state {
         // PostgreSQL is being stopped, so the last recorded failure belongs to an earlier operation.
         case .stopping: return nil
         // Report only a recent failed start. If PostgreSQL cannot start, the agent retries in every HA cycle.
         case .starting, .startingAfterCustomBootstrap, .restarting:
-            guard FailedJobKind(lastFailure: failure) == .start, isRecent(failure, at: name) else { return nil }
+            guard failure?.kind == .start, isRecent(failure, at: name) else { return nil }
         case .crashed, .stopped:
             // The agent's current problem takes precedence over a job that failed long ago.
-            if let trouble = why?["trouble"]?.string { return trouble }
+            if let trouble { return trouble.text }
             guard isRecent(failure, at: name) else { return nil }
         default: break
         }
-        guard let text = failure?["why"]?.string, !text.isEmpty else { return nil }
+        guard let text = failure?.reason, !text.isEmpty else { return nil }
         return text.last == "." ? String(text.dropLast()) : text
     }
 }
@@ -346,18 +335,17 @@ extension Assessment {
     var promotionFailureMessages: [String] {
         let succeeded = facts.cluster.history?.rows.last?.time.flatMap(WallTime.init(text:))
         return members.compactMap { member in
-            let failure = facts.responses[member.name]?.whyResponse?["last_failure"]
-            guard FailedJobKind(lastFailure: failure) == .promote, let why = failure?["why"]?.string,
-                let at = failure?["at"]?.wallTime, succeeded.map({ $0 < at }) ?? true,
+            guard let failure = diagnosis(of: member.name)?.lastFailure, failure.kind == .promote,
+                let why = failure.reason, let at = failure.at, succeeded.map({ $0 < at }) ?? true,
                 age(of: at, at: member.name) < settings.ttl + settings.ttl
             else { return nil }
             return "\(member.name): \(why)"
         }
     }
 
-    /// Whether the event happened within the last two HA cycles.
-    private func isRecent(_ event: JSON?, at name: MemberName) -> Bool {
-        guard let time = event?["at"]?.wallTime else { return false }
+    /// Whether the job failed within the last two HA cycles.
+    private func isRecent(_ failure: FailedJobReport?, at name: MemberName) -> Bool {
+        guard let time = failure?.at else { return false }
         return age(of: time, at: name) < settings.loopWait + settings.loopWait + .seconds(5)
     }
 

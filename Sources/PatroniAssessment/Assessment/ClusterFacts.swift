@@ -37,15 +37,18 @@ package struct ClusterFacts: Sendable {
 }
 
 extension ClusterFacts {
-    /// The cluster with the failures that the replicas' agents report. A member key can be `loop_wait` old.
+    /// The cluster with the failures and LSNs that the replicas' agents report. A member key can be `loop_wait` old.
     var clusterWithLiveFailures: Cluster {
         var updated = cluster
         for (index, member) in cluster.members.enumerated() where member.role == .replica && member.state == .running {
-            guard let response = responses[member.name], let page = response.statusPage, response.role == .replica,
-                MemberHealth(page: response.whyResponse) != nil
+            guard let response = responses[member.name], let status = response.reportedStatus, status.role == .replica
             else { continue }
-            updated.members[index].state = page["state"]?.string.flatMap(MemberState.init(rawValue:)) ?? member.state
-            if page["replication_state"]?.string == nil { updated.members[index].replicationState = nil }
+            if status.peer.position ?? .zero > member.position ?? .zero {
+                updated.members[index].updatePositions(from: status)
+            }
+            guard response.diagnosis?.health != nil else { continue }
+            updated.members[index].state = status.state ?? member.state
+            if status.replicationState == nil { updated.members[index].replicationState = nil }
         }
         return updated
     }
@@ -72,10 +75,12 @@ package struct MemberResponse: Sendable {
         case unreachable(String)
     }
 
-    package var status: Status
+    package var status: Status { didSet { reportedStatus = statusPage.flatMap(ReportedStatus.init) } }
+    private(set) var reportedStatus: ReportedStatus?
     /// The body of the member's `GET /why` response, which explains its recent decisions. It is nil if the member has
     /// no flight record or was not queried.
-    package var whyResponse: JSON?
+    package var whyResponse: JSON? { didSet { diagnosis = whyResponse.map(MemberDiagnosis.init) } }
+    package private(set) var diagnosis: MemberDiagnosis?
     /// The result of `GET /writes`, or nil if the member was not queried or does not have that endpoint.
     package var writeReport: WriteReport?
     /// How far the member's clock is ahead of the local clock.
@@ -90,6 +95,8 @@ package struct MemberResponse: Sendable {
         self.whyResponse = whyResponse
         self.writeReport = writeReport
         self.clockAhead = clockAhead
+        diagnosis = whyResponse.map(MemberDiagnosis.init)
+        reportedStatus = statusPage.flatMap(ReportedStatus.init)
     }
 
     /// Returns how far the member's clock is ahead of the local time `now`. Returns nil if the `GET /why` response has
@@ -100,23 +107,15 @@ package struct MemberResponse: Sendable {
 
     package var statusPage: JSON? { if case .reachable(let page) = status { page } else { nil } }
     package var requestError: String? { if case .unreachable(let why) = status { why } else { nil } }
-    package var role: MemberRole? { statusPage?["role"]?.string.flatMap(MemberRole.init(parsing:)) }
-    package var acceptsWrites: Bool { role == .primary && statusPage?["state"] == "running" }
-    package var isFailsafeActive: Bool { statusPage?["failsafe_mode_is_active"]?.bool == true }
-    package var isReplayPaused: Bool { statusPage?["xlog"]?["paused"]?.bool == true }
+    package var role: MemberRole? { reportedStatus?.role }
+    package var acceptsWrites: Bool { role == .primary && reportedStatus?.state == .running }
+    package var isFailsafeActive: Bool { reportedStatus?.isFailsafeActive == true }
+    package var isReplayPaused: Bool { reportedStatus?.isReplayPaused == true }
 
     /// When the member last reached the DCS.
     package var dcsLastSeen: WallTime? {
-        guard let seconds = statusPage?["dcs_last_seen"]?.int, seconds > 0 else { return nil }
+        guard let seconds = reportedStatus?.peer.dcsLastSeen, seconds > 0 else { return nil }
         return WallTime(secondsSince1970: seconds) - clockAhead
-    }
-
-    /// The application name and synchronous state of each replica that streams from the member.
-    var streamingReplicas: [(name: String, syncState: String)] {
-        (statusPage?["replication"]?.array ?? []).compactMap { row in
-            guard row["state"] == "streaming", let name = row["application_name"]?.string else { return nil }
-            return (name, row["sync_state"]?.string ?? "async")
-        }
     }
 }
 
@@ -127,26 +126,16 @@ extension Cluster {
         var cluster = self
         if let leader, responses[leader.name]?.role == .replica { cluster.leader = nil }
         for (place, member) in members.enumerated() {
-            guard let response = responses[member.name], let page = response.statusPage else { continue }
-            cluster.members[place].update(page, as: response.role)
+            guard let response = responses[member.name], let status = response.reportedStatus else { continue }
+            (cluster.members[place].role, cluster.members[place].state) = (status.role, status.state)
+            cluster.members[place].timeline = status.peer.timeline
+            cluster.members[place].replicationState = status.replicationState
+            cluster.members[place].updatePositions(from: status)
             if response.acceptsWrites {
                 cluster.leader = Leader(name: member.name)
                 cluster.status.leaderLSN = cluster.members[place].position
             }
         }
         return cluster
-    }
-}
-
-extension Member {
-    /// Updates the member from its response to `GET /patroni`.
-    fileprivate mutating func update(_ page: JSON, as role: MemberRole?) {
-        func position(_ name: String) -> LSN? { page["xlog"]?[name]?.int.flatMap(LSN.init(number:)) }
-        self.role = role
-        state = page["state"]?.string.flatMap(MemberState.init(rawValue:))
-        timeline = page["timeline"]?.int.flatMap(Timeline.init(number:))
-        replicationState = page["replication_state"]?.string
-        (receivedPosition, replayedPosition) = (position("received_location"), position("replayed_location"))
-        self.position = position("location") ?? [receivedPosition, replayedPosition].compactMap(\.self).max()
     }
 }

@@ -1,6 +1,7 @@
 // The health of the cluster's managed etcd, as last observed by the patroni-care service.
 
 import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniSupport
 
 /// The health of the managed etcd. The patroni-care service writes this report to a file, and the agent on the same
@@ -8,28 +9,31 @@ import PatroniSupport
 package struct EtcdReport: Sendable, Hashable {
     package var at: WallTime
     package var summary: String
-    /// One message per problem, including its remedy.
-    package var problems: [String]
+    /// Nodes that report the same problem give it the same subject.
+    package var problems: [ClusterProblem]
     /// The nodes that have left the cluster or were removed.
     package var departedNodes: [String]
     /// Empty in reports from older releases.
     package var voters: [DCSVoter] = []
 
-    package init(at: WallTime, summary: String, problems: [String] = [], departedNodes: [String] = []) {
+    package init(at: WallTime, summary: String, problems: [ClusterProblem] = [], departedNodes: [String] = []) {
         (self.at, self.summary, self.problems, self.departedNodes) = (at, summary, problems, departedNodes)
     }
 
     package init?(_ json: JSON?) {
         guard let at = json?["at"]?.wallTime, let summary = json?["summary"]?.string else { return nil }
-        func strings(_ name: String) -> [String] { (json?[name]?.array ?? []).compactMap(\.string) }
-        self.init(at: at, summary: summary, problems: strings("troubles"), departedNodes: strings("departed"))
+        self.init(
+            at: at, summary: summary,
+            problems: ClusterProblem.list(.etcd, typed: json?["problems"], texts: json?["troubles"]),
+            departedNodes: (json?["departed"]?.array ?? []).compactMap(\.string))
         voters = (json?["voters"]?.array ?? []).compactMap(DCSVoter.init)
     }
 
     package var json: JSON {
         var out: JSONObject = [
-            "at": .string(at.iso8601()), "summary": .string(summary), "troubles": .array(problems.map(JSON.string)),
-            "departed": .array(departedNodes.map(JSON.string)),
+            "at": .string(at.iso8601()), "summary": .string(summary),
+            "troubles": .array(problems.map { .string($0.text) }),
+            "problems": .array(problems.map(\.json)), "departed": .array(departedNodes.map(JSON.string)),
         ]
         if !voters.isEmpty { out["voters"] = .array(voters.map(\.json)) }
         return .object(out)
@@ -45,11 +49,10 @@ package struct EtcdReport: Sendable, Hashable {
     /// report.
     package func replacedByWarningIfStale(from member: MemberName, at now: WallTime) -> EtcdReport {
         guard now - at > .seconds(240) else { return self }
-        let trouble =
-            """
-            The etcd status on \(member) has not been updated for \((now - at).roundedDescription). Check the \
-            patroni-care service on that node.
-            """
+        let trouble = ClusterProblem(
+            .etcd, about: "status of \(member)",
+            message: "The etcd status on \(member) has not been updated for \((now - at).roundedDescription).",
+            advice: "Check the patroni-care service on that node.")
         return EtcdReport(at: at, summary: "", problems: [trouble], departedNodes: departedNodes)
     }
 }
@@ -58,24 +61,16 @@ extension Assessment {
     /// The etcd reports of the reachable members, newest first.
     var etcdReports: [EtcdReport] {
         facts.responses.sorted { $0.key < $1.key }.compactMap { _, response in
-            guard response.statusPage != nil, var report = EtcdReport(response.whyResponse?["etcd"]) else { return nil }
+            guard response.reportedStatus != nil, var report = response.diagnosis?.etcd else { return nil }
             report.at = report.at - response.clockAhead
             return report
         }.sorted { $0.at > $1.at }
     }
 
-    var etcdProblems: [String] {
-        var seen: Set<String> = []
-        return etcdReports.flatMap(\.problems).filter { seen.insert(Self.removingParenthesis($0)).inserted }
+    var etcdProblems: [ClusterProblem] {
+        var subjects: Set<String?> = []
+        return etcdReports.flatMap(\.problems).filter { subjects.insert($0.subject).inserted }
     }
 
     var etcdSummary: [String] { Array(etcdReports.map(\.summary).filter { !$0.isEmpty }.prefix(1)) }
-
-    /// Returns the message without its details in parentheses, which differ between nodes that report the same problem.
-    private static func removingParenthesis(_ message: String) -> String {
-        guard let open = message.firstIndex(of: "("), let close = message.lastIndex(of: ")"), open < close else {
-            return message
-        }
-        return String(message[..<open]) + String(message[close...])
-    }
 }

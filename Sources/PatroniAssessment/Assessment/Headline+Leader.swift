@@ -11,9 +11,7 @@ extension Assessment {
     static let leaderAvailabilityRules = [
         HeadlineRule(.leaderUnreachable) { assessment in
             guard let leader = assessment.leader, leader.isUnreachable else { return nil }
-            let waits =
-                !assessment.settings.isPaused && !assessment.failoverCandidates.isEmpty
-                && !assessment.lacksVoters
+            let waits = assessment.isFailoverExpected
             let loss = """
                 Replication is asynchronous, so a failover loses the commits that no replica has received. To keep \
                 them, bring \(leader.name) back online first.
@@ -21,7 +19,8 @@ extension Assessment {
             return Headline(
                 .bad, "Writes might be unavailable. The leader \(leader.name) is not responding.",
                 assessment.failoverAdvice(for: leader),
-                details: waits && !assessment.settings.isSynchronous ? [loss] : [], adviceNeedsLeaseCountdown: waits)
+                details: waits && !assessment.settings.isSynchronous ? [loss] : [], adviceNeedsLeaseCountdown: waits
+            ).presenting([assessment.maintenanceModeProblem])
         },
         HeadlineRule(.checkFailed) { assessment in
             guard let leader = assessment.leader, assessment.facts.responses[leader.name] == nil else { return nil }
@@ -39,7 +38,8 @@ extension Assessment {
                 isFinal
                     ? "No replica can be promoted. Restore the connection between \(leader.name) and the DCS."
                     : assessment.failoverAdvice(for: leader),
-                adviceNeedsLeaseCountdown: !isFinal && !assessment.settings.isPaused && !assessment.lacksVoters)
+                adviceNeedsLeaseCountdown: assessment.isFailoverExpected
+            ).presenting([assessment.maintenanceModeProblem])
         },
         HeadlineRule(.standbyClusterNotReceiving) { $0.standbyLeaderRebuildHeadline },
         HeadlineRule(.leaderDown) { assessment in
@@ -59,7 +59,8 @@ extension Assessment {
             return Headline(
                 .bad,
                 "Writes unavailable. PostgreSQL on the leader \(leader.name) \(Assessment.statePhrase(state)).",
-                todo, details: reason.map { [$0] } ?? [])
+                todo, details: reason.map { [$0] } ?? []
+            ).presenting([assessment.maintenanceModeProblem ?? assessment.fullVolumeProblem(of: leader.name)])
         },
         HeadlineRule(.promotionInProgress) { assessment in
             guard let leader = assessment.leader, !assessment.settings.isStandbyCluster,
@@ -76,22 +77,19 @@ extension Assessment {
 
     static let failedPromotionAdvice = "The last promotion failed. Fix the error below. The agents retry automatically."
 
-    /// Whether an election cannot be won, because the missing quorum standbys might have acknowledged commits.
-    private var lacksVoters: Bool {
-        let (sync, missing) = (facts.cluster.sync, unavailableSynchronousStandbys.count)
-        return missing > 0 && !sync.isElectionPossible(withVoters: sync.standbys.count - missing)
-    }
+    /// Whether the headline promises a promotion if the leader has failed.
+    package var isFailoverExpected: Bool { !settings.isPaused && !failoverCandidates.isEmpty }
 
     private func failoverAdvice(for leader: Member) -> String {
         if settings.isPaused {
             let warning = " If PostgreSQL is still running on \(leader.name), a failover causes split-brain."
             return maintenanceModeAdvice + (leader.isUnreachable ? warning : "")
         }
-        if failoverCandidates.isEmpty { return "No replica can be promoted. Bring \(leader.name) back online." }
         if lacksVoters {
             let names = ([leader.name] + unavailableSynchronousStandbys).map(\.text).joinedAsList("or")
             return "Too few quorum standbys are responding for an automatic failover. Bring \(names) back online."
         }
+        if failoverCandidates.isEmpty { return "No replica can be promoted. Bring \(leader.name) back online." }
         return "Wait for automatic failover. \(candidateNames) will be promoted when the leader lock expires"
     }
 
@@ -128,7 +126,7 @@ extension Assessment {
                 .bad, "Writes rejected. The primary \(leader) is read-only because \(setting) is on.",
                 """
                 Turn the setting off with \"patronictl edit-config\", or run \"ALTER SYSTEM RESET \(setting)\" on \
-                \(leader) and reload PostgreSQL.
+                \(leader) and reload PostgreSQL. If ALTER DATABASE or ALTER ROLE has set it, reset it there.
                 """
             )
         },
@@ -204,8 +202,8 @@ extension Assessment {
                 resume replay, run \"SELECT pg_wal_replay_resume()\" there.
                 """
         }
-        let streams = facts.responses[leader]?.streamingReplicas ?? []
-        let chosen = streams.filter { $0.syncState == "sync" || $0.syncState == "quorum" }
+        let streams = status(of: leader)?.streams ?? []
+        let chosen = streams.filter(\.isSynchronous)
         if !streams.isEmpty, chosen.isEmpty {
             if isKeptInStrictMode(report.synchronousStandbyNames) { return missingStandbyAdvice }
             return
@@ -216,9 +214,9 @@ extension Assessment {
                 """
         }
         if streams.isEmpty { return "No replica is streaming from \(leader). Bring a replica back online." }
-        let stalled = chosen.filter { stallProblem(of: MemberName($0.name)) != nil }
+        let stalled = chosen.filter { stallProblem(of: $0.name) != nil }
         return
-            "Check the storage and network of \((stalled.isEmpty ? chosen : stalled).map(\.name).joinedAsList("and"))."
+            "Check the storage and network of \((stalled.isEmpty ? chosen : stalled).map(\.name.text).joinedAsList("and"))."
     }
 
     // MARK: Warnings while writes work
@@ -230,8 +228,12 @@ extension Assessment {
         }
         // A leader that runs Python Patroni has no write probe, so the only evidence is its own report that the primary
         // is running.
-        return leaderWriteReport == nil
-            ? "\(leader.name) reports that it is the primary (writes not verified)."
+        if leaderWriteReport == nil { return "\(leader.name) reports that it is the primary (writes not verified)." }
+        let rejectsClients = health(of: leader.name)?.problems.contains {
+            $0.code == .clientsRejected && $0.subject != ClusterProblem.replicationLoginSubject
+        }
+        return rejectsClients == true
+            ? "Some clients are rejected, but the agent can write. Leader: \(leader.name)."
             : "Writes OK. Leader: \(leader.name)."
     }
 
@@ -256,13 +258,15 @@ extension Assessment {
         let replicas = replicaProblems
         guard first == replicas.first else {
             let level: Headline.Level = first.severity == .info ? .good : .warning
-            return Headline(level, healthySummary, first.text, details: delayedReplicaNotes)
+            return Headline(level, healthySummary, first.text, details: delayedReplicaNotes).presenting([first])
         }
-        let none = problems.first { $0.code == .noFailoverCandidate }.map { "\($0.message) " } ?? ""
+        let missingCandidate = problems.first { $0.code == .noFailoverCandidate }
+        let none = missingCandidate.map { "\($0.message) " } ?? ""
         let some = failoverCandidates.isEmpty ? "" : " \(failoverCandidatesText)"
         let text =
             replicas.count == 1 ? first.text : "\(replicas.count) of \(members.count - 1) replicas are unhealthy."
         return Headline(.warning, healthySummary, none + text + some)
+            .presenting([missingCandidate, replicas.count == 1 ? first : nil])
     }
 
     /// "No action needed" requires that every member has run its checks.

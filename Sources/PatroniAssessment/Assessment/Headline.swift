@@ -17,6 +17,8 @@ package struct Headline: Sendable, Hashable {
     /// Whether the remaining validity of the leader lock must be appended to `advice` before it is displayed. If true,
     /// `advice` is an unfinished sentence.
     package var adviceNeedsLeaseCountdown: Bool
+    /// The problems that the texts already describe, and that are therefore not added to `details`.
+    private(set) var presentedProblems: Set<ClusterProblem> = []
 
     init(
         _ level: Level, _ message: String, _ advice: String, details: [String] = [],
@@ -27,6 +29,12 @@ package struct Headline: Sendable, Hashable {
         self.advice = advice
         self.details = details
         self.adviceNeedsLeaseCountdown = adviceNeedsLeaseCountdown
+    }
+
+    func presenting(_ problems: [ClusterProblem?]) -> Headline {
+        var headline = self
+        headline.presentedProblems.formUnion(problems.compactMap(\.self))
+        return headline
     }
 
     package var json: JSONObject {
@@ -61,25 +69,16 @@ extension Assessment {
     package var headline: Headline {
         let standing = standingProblems
         var headline = outage?.headline ?? headlineWhileWritesWork(standing)
-        let shown = ([headline.message, headline.advice] + headline.details).joined(separator: " ")
         let isFailing = headline.level == .bad
-        for problem in standing where shown.firstRange(of: problem.message.dropLast()) == nil {
-            // An outage's details describe each member that cannot be promoted in their own words.
-            if isFailing, let name = problem.member?.text, replicaProblems.contains(problem),
-                headline.details.contains(where: { $0.split(separator: " ").contains(name[...]) })
-            {
-                continue
-            }
-            if problem.code == .maintenanceMode, shown.lowercased().firstRange(of: "maintenance mode") != nil {
-                continue
-            }
+        for problem in standing where !headline.presentedProblems.contains(problem) {
             // Repairing etcd does not make a member eligible for promotion.
             let isSeparate = problem.code == .etcd && headline.advice == Self.noPromotableMemberAdvice
             headline.details.append((isSeparate ? "Separate problem: " : "") + problem.text)
         }
         if let commandStatus, !facts.cluster.hasUnreadableClaim { headline.details.insert(commandStatus, at: 0) }
         // If writes are failing, these summaries would only distract from the cause.
-        headline.details += sourceSummary + virtualIPSummary.holders + (isFailing ? [] : etcdSummary + backupSummaries)
+        headline.details += sourceSummary + virtualIPSummary.holders
+        if !isFailing { headline.details += etcdSummary + backupSummaries + uncheckedLogNotes }
         return headline
     }
 
@@ -145,7 +144,7 @@ extension Assessment {
     // MARK: Helpers for the rules
 
     var reachableMembers: [Member] {
-        members.filter { !$0.isUnreachable && facts.responses[$0.name]?.statusPage != nil }
+        members.filter { !$0.isUnreachable && status(of: $0.name) != nil }
     }
     /// The longest normal interval between an agent's successful DCS requests. A longer gap means that the agent has
     /// lost the DCS.
@@ -156,7 +155,7 @@ extension Assessment {
     func hasLostDCS(_ member: Member) -> Bool {
         guard let response = facts.responses[member.name] else { return false }
         if response.isFailsafeActive { return true }
-        guard let seen = response.dcsLastSeen, response.whyResponse != nil || facts.dcsError != nil else {
+        guard let seen = response.dcsLastSeen, response.diagnosis != nil || facts.dcsError != nil else {
             return false
         }
         return (response.receivedAt ?? facts.observedAt) - seen > maximumDCSContactInterval
@@ -218,15 +217,14 @@ extension Assessment {
     private var dcsDownHeadline: Headline {
         let action = "Bring the DCS back online."
         guard let writer = reachableMembers.first(where: { facts.responses[$0.name]?.acceptsWrites == true }) else {
-            let readable = reachableMembers.filter { facts.responses[$0.name]?.statusPage?["state"] == "running" }.map(
-                \.name.text)
+            let readable = reachableMembers.filter { status(of: $0.name)?.state == .running }.map(\.name.text)
             let reads = readable.isEmpty ? "" : " Reads are available on \(readable.joinedAsList("and"))."
             if settings.isStandbyCluster {
                 return Headline(
                     .warning, "The DCS is unreachable. This standby cluster continues to replicate.\(reads)",
                     "\(action) Failover is not possible until then.", details: dcsErrorDetails)
             }
-            let silent = members.filter { facts.responses[$0.name]?.statusPage == nil }.map(\.name.text)
+            let silent = members.filter { status(of: $0.name) == nil }.map(\.name.text)
             if !silent.isEmpty {
                 return Headline(
                     .unknown,
@@ -263,128 +261,5 @@ extension Assessment {
             .warning, "The DCS is unreachable. \(writer.name) is still accepting writes.",
             "\(action) Otherwise writes will stop before the leader lock expires", details: dcsErrorDetails,
             adviceNeedsLeaseCountdown: true)
-    }
-
-    // MARK: No leader
-
-    var maintenanceModeAdvice: String {
-        let failover = actionHint(hotkey: "s", command: "failover")
-        let resume = actionHint(hotkey: "p", command: "resume")
-        return
-            """
-            Automatic failover is disabled in maintenance mode. Fail over manually\(failover), or turn off \
-            maintenance mode\(resume).
-            """
-    }
-
-    /// Whether every responding member is a streaming replica, which implies an upstream server that is not among them.
-    private var areAllReplicasStreaming: Bool {
-        !settings.isStandbyCluster && !reachableMembers.isEmpty
-            && reachableMembers.allSatisfy { facts.cluster.member($0.name)?.replicationState == "streaming" }
-    }
-
-    private var noLeaderHeadline: Headline {
-        let message = "Writes unavailable. The cluster has no leader."
-        if settings.isPaused,
-            let primary = promotionObstacles.first(where: { $0.word == PromotionObstacle.primaryWithoutLock.code })?
-                .name
-        {
-            return Headline(
-                .bad, "\(primary) is running as a primary without the leader lock.",
-                "Restore the connection between \(primary) and the DCS, or stop its PostgreSQL. "
-                    + "Do not fail over until then, because that would cause split-brain.")
-        }
-        let codes = promotionObstacles.map(\.word)
-        let isPrimaryUnmanaged =
-            codes.contains(PromotionObstacle.otherMemberStillPrimary("").code)
-            && !codes.contains(PromotionObstacle.primaryWithoutLock.code)
-        if settings.isPaused || isPrimaryUnmanaged, areAllReplicasStreaming {
-            return Headline(
-                .bad, "Write status unknown. The cluster has no leader, but the replicas are still streaming.",
-                """
-                The primary is probably running without its agent. Start that agent. Do not fail over until that \
-                primary has stopped, because that would cause split-brain.
-                """)
-        }
-        if settings.isPaused {
-            return Headline(
-                .bad, message, maintenanceModeAdvice,
-                details: unavailableSynchronousStandbyDetails + addingFullVolumes(to: []))
-        }
-        let against = promotionObstacles
-        if !against.isEmpty, against.allSatisfy({ $0.word == "no_data" }), against.count >= members.count {
-            return noDataHeadline
-        }
-        if let restore = facts.cluster.currentRestore, restore.isCommitted, restore.isInProgress,
-            facts.cluster.membersAwaitingRestoredData.count == facts.cluster.members.count
-        {
-            return Headline(
-                .bad, message, "Bring the member with the restored data back online, or see \"Failures\" in restore.md."
-            )
-        }
-        let able = reachableMembers.filter { member in
-            member.problem?.isSevere != true && facts.cluster.member(member.name)?.isEligibleForPromotion != false
-                && !against.contains {
-                    $0.name == member.name && !Self.transientPromotionObstacleCodes.contains($0.word)
-                }
-        }
-        if able.isEmpty {
-            let standbys = unavailableSynchronousStandbys
-            func isListedAsStandby(_ name: MemberName) -> Bool { standbys.contains { $0.matches(name) } }
-            let items: [String] =
-                against.isEmpty
-                ? members.filter { !isListedAsStandby($0.name) }.map(ineligibilityReason)
-                : against.filter { !isListedAsStandby($0.name) }.map(describePromotionObstacle)
-            return Headline(
-                .bad, message, Self.noPromotableMemberAdvice,
-                details: unavailableSynchronousStandbyDetails + addingFullVolumes(to: items))
-        }
-        let failures = promotionFailureMessages
-        if !failures.isEmpty {
-            return Headline(.bad, message, Self.failedPromotionAdvice, details: addingFullVolumes(to: failures))
-        }
-        return Headline(
-            .bad, message,
-            """
-            Wait for the election. \(able.map(\.name.text).joinedAsList("or")) will be promoted, usually within \
-            \(settings.loopWait.roundedDescription).
-            """,
-            details: addingFullVolumes(to: against.map(describePromotionObstacle)))
-    }
-
-    /// Describes why a member cannot be promoted. If PostgreSQL fails to start, returns PostgreSQL's error instead of
-    /// the generic "not running" reason.
-    private func describePromotionObstacle(_ obstacle: (name: MemberName, word: String, text: String)) -> String {
-        guard ["not_running", "starting", "busy"].contains(obstacle.word),
-            postgresFailureReason(of: obstacle.name) != nil,
-            let trouble = members.first(where: { $0.name == obstacle.name })?.problem
-        else { return obstacle.text }
-        return trouble.message
-    }
-
-    private func ineligibilityReason(_ member: Member) -> String {
-        if let trouble = member.problem { return trouble.message }
-        return "\(member.name) is not eligible for promotion (nofailover or failover_priority: 0)."
-    }
-
-    /// The codes of the ``PromotionObstacle`` cases that resolve themselves within seconds.
-    private static let transientPromotionObstacleCodes: Set<String> = [
-        "backing_off", "busy", "lost_race", "not_asked", "settling_down", "starting", "undecided",
-    ]
-
-    /// The reason why each member cannot be promoted, taken from its own report if available. Otherwise the reason
-    /// comes from the report that lists the most members.
-    private var promotionObstacles: [(name: MemberName, word: String, text: String)] {
-        let views = facts.responses.sorted { $0.key < $1.key }.compactMap { name, response in
-            response.whyResponse?["nobody_leads"]?["members"]?.array.map { (name: name, rows: $0) }
-        }
-        return (views.max { $0.rows.count < $1.rows.count }?.rows ?? []).compactMap { row in
-            let own = views.first { $0.name.text == row["name"]?.string }?.rows.first { $0["name"] == row["name"] }
-            let entry = own ?? row
-            guard let name = entry["name"]?.string, let word = entry["obstacle"]?.string,
-                let text = entry["text"]?.string
-            else { return nil }
-            return (MemberName(name), word, text)
-        }
     }
 }

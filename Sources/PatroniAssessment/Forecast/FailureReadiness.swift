@@ -67,7 +67,7 @@ package struct FailureReadiness: Sendable, Hashable {
                 for: .hostFailure(member.name), of: member.name.text, in: live, ifAllReachable: ifAllReachable,
                 budget: budget)
         }
-        warnings = live.cluster.crossSiteWarnings(live.settings)
+        warnings = live.cluster.crossSiteProblems(live.settings).map(\.text)
         if includesSites, live.cluster.sites.count > 1 {
             siteFindings = live.sites.map {
                 Self.finding(
@@ -137,7 +137,7 @@ package struct FailureReadiness: Sendable, Hashable {
         live.cluster.members.flatMap { member in
             (live.reports[member.name]?.slotProblems ?? [:]).sorted { $0.key < $1.key }.map { slot, state in
                 let problem = ClusterProblem(
-                    slot: slot, on: member.name, state: state, isLeader: member.name == live.leader)
+                    slot: slot, on: member.name, state, isLeader: member.name == live.leader)
                 return Problem(
                     cause: .unusableSlot, text: "r" + problem.message.dropFirst().dropLast(), advice: problem.advice)
             }

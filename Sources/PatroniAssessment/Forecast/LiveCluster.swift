@@ -1,6 +1,7 @@
 // The current state of a cluster, combined from the DCS and the members' status pages.
 
 import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniSupport
 
 /// A snapshot of the real cluster, used as the initial state for failover forecasts.
@@ -72,7 +73,7 @@ package struct MemberReport: Sendable, Hashable {
     package var timeline: Timeline?
     package var hasWatchdogFailed: Bool
     /// Why a slot that the member should have is missing or unusable, by slot name.
-    package var slotProblems: [String: String] = [:]
+    package var slotProblems: [String: SlotProblem] = [:]
 
     package init(server: Server, timeline: Timeline? = Timeline(1), hasWatchdogFailed: Bool = false) {
         self.server = server
@@ -89,7 +90,7 @@ package struct MemberReport: Sendable, Hashable {
                 MemberState(rawValue: state), response.position, isInRecovery: response.isInRecovery,
                 isStreaming: isStreaming),
             timeline: response.timeline, hasWatchdogFailed: response.hasWatchdogFailed)
-        for (slot, problem) in page["slot_problems"]?.object?.pairs ?? [] { slotProblems[slot] = problem.string }
+        slotProblems = SlotProblem.all(in: page)
     }
 
     /// Builds the report from the member key in the DCS, which can be up to one HA cycle old.

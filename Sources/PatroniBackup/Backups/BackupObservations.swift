@@ -25,37 +25,33 @@ struct BackupObservations: Sendable {
         report.copyDirectory = copyDirectory?.string
         report.isBackupRunning = job?.state == .running
         if let obstacle = primary?.archivingObstacle {
-            report.problems.append("WAL is not being archived on \(member): \(obstacle.sentences)")
+            report.addProblem("WAL is not being archived on \(member)", obstacle)
         } else if let primary, primary.isArchiverStuck {
-            report.problems.append(
-                """
-                WAL archiving is failing on \(member) (files waiting: \(primary.pendingFileCount)), so pg_wal is \
-                growing. Check the repository and the PostgreSQL log.
-                """)
+            report.addProblem(
+                "WAL archiving is failing on \(member) (files waiting: \(primary.pendingFileCount)), so pg_wal is growing.",
+                advice: "Check the repository and the PostgreSQL log.")
         }
         if let repositoryError {
-            report.problems.append("\(member) cannot use the backup repository: \(repositoryError.sentences)")
+            report.addProblem("\(member) cannot use the backup repository", repositoryError)
         }
         if let repairError {
-            report.problems.append("\(member) could not check or repair the WAL archive: \(repairError.sentences)")
+            report.addProblem("\(member) could not check or repair the WAL archive", repairError)
         }
         guard let schedule else { return report }
         let latest = schedule.usable.last
         report.backups = BackupReport.Backups(latest: latest?.stopTime, isOverdue: schedule.isOverdue(at: now))
         if let backupFailure, schedule.usable.allSatisfy({ $0.stopTime < backupFailure.at }) {
-            report.problems.append("The last backup failed: \(backupFailure.error.sentences)")
+            report.addProblem("The last backup failed", backupFailure.error)
         }
         if let latest, latest.hasPageErrors {
-            report.problems.append(
-                """
-                Backup \(latest.label) contains pages with invalid checksums. Run "pgbackrest info \
-                --set=\(latest.label)" to list the corrupt files.
-                """)
+            report.addProblem(
+                "Backup \(latest.label) contains pages with invalid checksums.",
+                advice: "Run \"pgbackrest info --set=\(latest.label)\" to list the corrupt files.")
         }
         if let latest, restoreTest?.hasFailed(latest) == true {
-            report.problems.append(
-                "Backup \(latest.label) has failed a restore test. Run \"patronictl backup\", and then \"patronictl restore --verify\"."
-            )
+            report.addProblem(
+                "Backup \(latest.label) has failed a restore test.",
+                advice: "Run \"patronictl backup\", and then \"patronictl restore --verify\".")
         }
         addRestoreTest(every: schedule.settings.verifyEveryDays, to: &report, at: now)
         let age = latest.map { (now - $0.stopTime).roundedDescription }
@@ -71,7 +67,7 @@ struct BackupObservations: Sendable {
                 schedule.hasGap
                 ? "WAL is missing from the archive, so the latest commits cannot be recovered."
                 : age.map { "The latest backup is overdue: it is \($0) old." } ?? "The current timeline has no backup."
-            report.problems.append(problem + " Run \"patronictl backup\".")
+            report.addProblem(problem, advice: "Run \"patronictl backup\".")
             if job?.state != .running { report.summary = nil }
         }
         return report
@@ -82,18 +78,17 @@ struct BackupObservations: Sendable {
         let isOverdue = restoreTest.isOverdue(every: days, at: now)
         report.restoreTests = BackupReport.Backups(latest: restoreTest.succeededAt, isOverdue: isOverdue)
         if days > 0, let error = restoreTest.error {
-            report.problems.append("The last restore test failed \(error.withFullStop)")
+            report.addProblem("The last restore test failed \(error.withFullStop)", advice: nil)
         } else if isOverdue, let last = restoreTest.succeededAt {
-            report.problems.append(
-                "The last successful restore test is \((now - last).roundedDescription) old. Run \"patronictl restore --verify\"."
-            )
+            report.addProblem(
+                "The last successful restore test is \((now - last).roundedDescription) old.",
+                advice: "Run \"patronictl restore --verify\".")
         }
     }
 }
 
-extension BackupError {
-    /// The message and the hint on one line.
-    fileprivate var sentences: String {
-        "\(message.dropLast { $0 == "." || $0 == ":" })." + (hint.map { " \($0)" } ?? "")
+extension BackupReport {
+    fileprivate mutating func addProblem(_ summary: String, _ error: BackupError) {
+        addProblem("\(summary): \(error.message.dropLast { $0 == "." || $0 == ":" }).", advice: error.hint)
     }
 }

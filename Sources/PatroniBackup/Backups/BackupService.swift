@@ -7,6 +7,7 @@ import PatroniConfiguration
 import PatroniDiagnostics
 import PatroniPlatform
 import PatroniPorts
+import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 
@@ -31,6 +32,8 @@ package actor BackupService {
     private var assignment: Assignment?
     private var observed = BackupObservations()
     private var job: BackupJob?
+    /// The connection for the periodic checks of the archiver.
+    private var session: ServerInspector?
     /// The only task that uses the repository.
     private var worker: Task<Void, Never>?
     private var nextRepositoryCheck = Moment.distantFuture
@@ -129,9 +132,12 @@ package actor BackupService {
     }
 
     private func checkArchiver(_ member: AgentConfiguration) async {
+        session = monitorsArchiver ? session ?? .forSlowQueries(member.postgres) : nil
         guard monitorsArchiver, time.now >= nextArchiverCheck else { return }
         nextArchiverCheck = time.now + Self.archiverInterval
-        guard let primary = try? await PrimaryState(of: member.postgres), monitorsArchiver else { return }
+        guard let primary = try? await PrimaryState(of: member.postgres, using: session), monitorsArchiver else {
+            return
+        }
         // The WAL that was not archived in the meantime might still be in pg_wal.
         if observed.primary?.archivingObstacle != nil, primary.archivingObstacle == nil {
             nextRepositoryCheck = time.now
@@ -221,7 +227,7 @@ package actor BackupService {
     ) async throws(BackupError) -> (schedule: BackupSchedule, primary: PrimaryState) {
         var info = try await stanza.pgBackRest.info()
         var hasOwner = try await ownership.verify(try stanza.currentDatabase(in: info))
-        let primary = try await PrimaryState(of: stanza.postgres)
+        let primary = try await PrimaryState(of: stanza.postgres, using: session)
         if try await stanza.needsUpgrade(try stanza.currentDatabase(in: info), for: primary) {
             try await stanza.runConnected("stanza-upgrade")
             log.info("upgraded stanza \"\(stanza.settings.stanza)\" to PostgreSQL \(primary.majorVersion)")

@@ -35,8 +35,9 @@ struct PrimaryState: Sendable {
               FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready') AS status
         """
 
-    init(of postgres: PostgresSettings) async throws(BackupError) {
-        guard let row = try await postgres.query(Self.query).first, let identifier = row["system_identifier"],
+    init(of postgres: PostgresSettings, using session: ServerInspector? = nil) async throws(BackupError) {
+        guard let row = try await postgres.query(Self.query, using: session).first,
+            let identifier = row["system_identifier"],
             let version = row.int("version"), let segment = row["segment"].flatMap({ WALSegmentName($0) }),
             let position = row.lsn("lsn"), let size = row.int("segment_size").map(UInt64.init(clamping:)), size > 0
         else { throw BackupError("could not read the archiving status: PostgreSQL returned an unexpected result") }
@@ -83,12 +84,17 @@ struct PrimaryState: Sendable {
 }
 
 extension PostgresSettings {
-    /// Runs a query on a new connection to the local server.
-    func query(_ sql: String) async throws(BackupError) -> [SQLRow] {
+    /// Runs a query on the local server, by default on a new connection.
+    func query(_ sql: String, using session: ServerInspector? = nil) async throws(BackupError) -> [SQLRow] {
         let time = SystemClock()
+        let deadline = time.now + .seconds(20)
         do throws(SQLError) {
-            return try await SQLConnection.queryOnce(
-                localConnection(.patroni, statementTimeout: false), sql, by: time.now + .seconds(20), time: time)
+            guard let session else {
+                let server = localConnection(.patroni, statementTimeout: false)
+                return try await SQLConnection.queryOnce(server, sql, by: deadline, time: time)
+            }
+            await session.update(self)
+            return try await session.query(sql, by: deadline)
         } catch { throw BackupError("could not query PostgreSQL: \(error)") }
     }
 }

@@ -49,6 +49,8 @@ package struct ClusterSettings: Sendable, Hashable, Codable {
     package var maximumHistoryRows = 0
     /// How long the slots of absent members are retained. The default is 1800 s.
     package var memberSlotsTTL: Duration = .seconds(1800)
+    /// The members that are not reported as missing.
+    package var removedMembers: [MemberName]?
     package var useSlots = true
     package var usePgRewind = false
     package var removeDataDirectoryOnRewindFailure = false
@@ -59,6 +61,7 @@ package struct ClusterSettings: Sendable, Hashable, Codable {
         case isPaused, synchronousMode, isSynchronousModeStrict, synchronousNodeCount, allowsSealedFailover,
             allowsAsyncSealedFailover = "sealsAlways"
         case sealedFailoverSilence, maximumLagOnSyncNode, isFailsafeModeEnabled, primaryRaceBackoff, standbyCluster
+        case removedMembers
         case maximumHistoryRows, memberSlotsTTL, useSlots, usePgRewind, removeDataDirectoryOnRewindFailure
         case removeDataDirectoryOnDivergedTimelines, crossSiteMode, managesSynchronizedStandbySlots,
             allowsWildcardInStrictMode, allowsOlderTimeline
@@ -86,4 +89,11 @@ package enum SynchronousMode: String, Sendable, Hashable, Codable {
     case off
     case on
     case quorum
+}
+
+extension ClusterSettings {
+    /// `name` can also be the name of the member's replication slot.
+    package func isRemoved(_ name: MemberName) -> Bool {
+        removedMembers?.contains { $0.slotName == name.slotName } == true
+    }
 }

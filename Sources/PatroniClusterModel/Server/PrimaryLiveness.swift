@@ -9,6 +9,10 @@ package enum PrimaryLiveness: Sendable, Hashable, Codable {
     /// The most recent sign of life.
     case seen(SignOfLife, at: Moment)
 
+    /// The activity of a primary is observed from this long after an unanswered query was sent. The time for which the
+    /// primary has been unresponsive counts from the same moment.
+    package static let observationDelay = Duration.milliseconds(250)
+
     private enum CodingKeys: String, CodingKey { case noSignOfLife = "noSign", seen }
     private enum SeenCodingKeys: String, CodingKey { case _0, at }
 }

@@ -76,6 +76,7 @@ package struct DynamicSettings: Sendable, Hashable {
         settings.maximumLagOnFailover = ByteCount(Int64(readClamped(reader, "maximum_lag_on_failover", minimum: 0)))
         settings.maximumHistoryRows = max(0, reader.integer("max_timelines_history") ?? 0)
         settings.memberSlotsTTL = .seconds(readClamped(reader, "member_slots_ttl", minimum: 0))
+        settings.removedMembers = reader.list("removed_members")?.map { MemberName($0) }
         let start = secondsUnderCurrentOrLegacyName(reader, values, path: "primary_start_timeout") ?? 300
         settings.primaryStartTimeout = .seconds(max(0, start))
         if let stop = secondsUnderCurrentOrLegacyName(reader, values, path: "primary_stop_timeout"), stop > 0 {

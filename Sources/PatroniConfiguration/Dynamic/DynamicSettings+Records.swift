@@ -1,8 +1,13 @@
 // The keys of the dynamic configuration that commands write, and that are not settings.
 
+import PatroniClusterModel
 import PatroniSupport
 
 extension DynamicSettings {
+    package static let recordKeys = [
+        UnconfirmedConfigurationChange.key, RotationRecord.key, BackupSettings.ownerKey, PromotionTarget.key,
+    ]
+
     /// Returns `values` with the records of the configuration that they replace. Without them, a node that has missed a
     /// rotation could be promoted, and WAL archiving would stop.
     package static func preservingRecords(in values: JSONObject, replacing old: JSONObject?) -> JSONObject {

@@ -1,5 +1,6 @@
 // The record that `patroni rotate` keeps in the dynamic configuration.
 
+import PatroniClusterModel
 import PatroniSupport
 
 /// The credential rotation in progress, and the credentials that earlier rotations have replaced. The dynamic
@@ -78,11 +79,15 @@ package struct RotationRecord: Sendable, Equatable {
         "/run/patroni-care/\(scope).missed-rotation"
     }
 
-    package static func missedRotationMessage(node: String) -> String {
-        """
-        \(node) has missed a credential rotation, and stays out of the cluster until it has the new credentials. HINT: \
-        Run "patroni token" on a working database node, and then run the printed "patroni join" command on \(node). The \
-        data on \(node) is kept.
-        """
+    package static func missedRotationMessage(node: String) -> String { missedRotationFinding(node: node).text }
+
+    package static func missedRotationFinding(node: String) -> Finding {
+        Finding(
+            .blocking,
+            "\(node) has missed a credential rotation, and stays out of the cluster until it has the new credentials",
+            hint: """
+                Run "patroni token" on a working database node, and then run the printed "patroni join" command on \
+                \(node). The data on \(node) is kept.
+                """)
     }
 }

@@ -310,6 +310,8 @@ extension Schema {
         dynamicSecondsSetting(
             "member_slots_ttl", nonNegativeSecondsRange, 1800,
             "Time in seconds for which the replication slot of an absent member is kept."),
+        dynamicSetting(
+            "removed_members", .list, nil, "Members that will not return. They are not reported as missing."),
     ]
 
     static let dynamicPostgresSettings: [Setting] =

@@ -18,7 +18,6 @@ extension Schema {
         (dynamicSettings + postgresSettings.filter { !localOnlyPostgresKeys.contains($0.pathComponents[1]) }).map(
             \.path)
             + Array(legacyDynamicNames.values) + [
-                "permanent_replication_slots", "permanent_slots", UnconfirmedConfigurationChange.key,
-                RotationRecord.key, BackupSettings.ownerKey, PromotionTarget.key,
-            ])
+                "permanent_replication_slots", "permanent_slots",
+            ] + DynamicSettings.recordKeys)
 }

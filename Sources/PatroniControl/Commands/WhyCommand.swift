@@ -71,9 +71,9 @@ struct WhyCommand: ControlCommand {
 
 extension ControlSession {
     /// Fetches a member's report of its recent transitions.
-    func fetchWhyResponse(from member: Member) async -> WhyReport.Response {
+    func fetchWhyResponse(from member: Member, _ freshness: Freshness = .current) async -> WhyReport.Response {
         do throws(HTTPFailure) {
-            let answer = try await send(.get, "why", to: member, within: .seconds(5))
+            let answer = try await send(.get, freshness.endpoint("why"), to: member, within: .seconds(5))
             guard let page = answer.json, page["recent"] != nil else {
                 return WhyReport.Response(member: member.name, kind: .endpointNotSupported)
             }
@@ -137,6 +137,22 @@ struct WhyReport: Sendable {
             ?? all.filter { $0.stateBefore != nil }.max { $0.ended < $1.ended }
     }
 
+    /// The last leader change. If the former leader has caused a failover itself, its steps come first.
+    private var leaderChangeWithCause: TransitionReport? {
+        guard var change = lastLeaderChangeReport else { return nil }
+        guard case .following(let former)? = change.stateBefore,
+            !change.lines.contains(where: { $0.kind == .operatorRequest }),
+            let response = responses.first(where: { $0.member == former }),
+            let cause = [response.lastLeaderChange, response.lastTransition].compactMap(\.self).first(where: {
+                $0.stateBefore == .leading && $0.began < change.began && $0.ended >= change.began
+            })
+        else { return change }
+        var steps = cause.lines.filter { $0.at < change.began }
+        for index in steps.indices { steps[index].text = "on \(former): \(steps[index].text)" }
+        (change.began, change.lines) = (cause.began, steps + change.lines)
+        return change
+    }
+
     // MARK: Text output
 
     func text(zone: (WallTime) -> Int) -> String {
@@ -168,7 +184,7 @@ struct WhyReport: Sendable {
                 parts += texts.isEmpty ? ["\(answer.member) has not recorded any state change.\n"] : texts
             }
         } else {
-            let change = lastLeaderChangeReport
+            let change = leaderChangeWithCause
             let event = leader.map { "how \($0) became the leader" } ?? "a leader change"
             let heading = leader == nil && !isDCSUnreachable ? "Last leader change before the current outage:\n" : ""
             let steps = change.map { heading + $0.text(zone: zone) }
@@ -191,7 +207,7 @@ struct WhyReport: Sendable {
     }
 
     private func briefHistory(zone: (WallTime) -> Int) -> String {
-        let change = lastLeaderChangeReport
+        let change = leaderChangeWithCause
         let title = change?.text(zone: zone).prefix { !$0.isNewline }
         return (title.map { "Last leader change: \($0)\n" } ?? "")
             + lostTransactionMessages(since: change, zone: zone).joined() + (sealedFailoverNote ?? "")

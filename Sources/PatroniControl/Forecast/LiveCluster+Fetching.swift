@@ -14,7 +14,7 @@ extension ControlSession {
             \.self)
         var live = try liveCluster(view.cluster, reports, scope, group)
         if let leader = view.cluster.leaderMember, reports[leader.name] != nil {
-            let page = await fetchJSON("why", from: leader, within: .seconds(5))
+            let page = await fetchJSON(Freshness.current.endpoint("why"), from: leader, within: .seconds(5))
             live.commitLevelWithoutStandbys = MemberHealth(page: page)?.levelWithoutStandbys
         }
         return live
@@ -33,8 +33,9 @@ extension ControlSession {
         let reports = facts.responses.compactMapValues { $0.statusPage.flatMap(MemberReport.init(statusPage:)) }
         var live = try liveCluster(facts.cluster, reports, facts.scope, group)
         live.dcsVoters = Assessment(facts).dcsVoters
-        let page = live.leader.flatMap { facts.responses[$0]?.whyResponse }
-        live.commitLevelWithoutStandbys = MemberHealth(page: page)?.levelWithoutStandbys
+        live.commitLevelWithoutStandbys = live.leader.flatMap {
+            facts.responses[$0]?.diagnosis?.health?.levelWithoutStandbys
+        }
         return live
     }
 

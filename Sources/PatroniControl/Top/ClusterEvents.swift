@@ -20,10 +20,8 @@ struct ClusterEvent: Hashable {
                 events.insert(ClusterEvent(at: story.ended - answer.clockAhead, text: story.oneLineSummary))
                 if story.didBecomeLeader { takeovers.append(story) }
             }
-            if let failure = why["last_failure"], let task = failure["task"]?.string,
-                let at = failure["at"]?.wallTime
-            {
-                let reason = failure["why"]?.string ?? "reason unknown"
+            if let failure = answer.diagnosis?.lastFailure, let task = failure.task, let at = failure.at {
+                let reason = failure.reason ?? "reason unknown"
                 events.insert(
                     ClusterEvent(
                         at: at - answer.clockAhead, text: "\(name): \(task) failed: \(reason)",

@@ -12,6 +12,7 @@ import PatroniSupport
 struct ClusterPoller {
     private let session: ControlSession
     private let group: Int?
+    private let freshness: Freshness
     private(set) var facts: ClusterFacts
     /// Each member's last response to `GET /why`, or the reason why there is none.
     private(set) var whyResponses: [MemberName: WhyReport.Response] = [:]
@@ -20,7 +21,8 @@ struct ClusterPoller {
     /// are fetched again only after 5 seconds or when the leader or timeline changes.
     private var lastWhyFetch: (at: Moment, leader: MemberName?, timeline: Timeline?)?
 
-    init(_ scope: String, _ group: Int?, _ session: ControlSession) {
+    init(_ scope: String, _ group: Int?, _ session: ControlSession, freshness: Freshness = .current) {
+        self.freshness = freshness
         self.session = session
         self.group = group
         facts = ClusterFacts(scope: scope, cluster: Cluster(), settings: Cluster().settings, observedAt: session.now)
@@ -32,7 +34,7 @@ struct ClusterPoller {
         do throws(DCSError) {
             let cluster = try await dcs.readCluster(by: session.deadline(limit))
             await session.printHintIfMemberName(facts.scope, read: cluster, group: group)
-            absentMembers.update(with: cluster, at: session.now)
+            absentMembers.update(with: cluster, cluster.settings, at: session.now)
             facts.absentSince = absentMembers.absentSince
             (facts.cluster, facts.settings) = (cluster, cluster.settings)
             facts.dcsError = nil
@@ -49,10 +51,11 @@ struct ClusterPoller {
         let members = everybody.filter { $0.apiURL != nil }
         let fetchesWhy = needsWhyFetch
         if fetchesWhy { lastWhyFetch = (session.time.now, facts.cluster.leaderName, facts.cluster.timeline) }
-        let (session, known, leader) = (session, facts.responses, facts.cluster.leaderName)
+        let (session, known, leader, freshness) = (session, facts.responses, facts.cluster.leaderName, freshness)
         let all = await members.queryAll {
             await Self.query(
-                $0, fetchesWhy: fetchesWhy, isLeader: $0.name == leader, previousResponse: known[$0.name], session)
+                $0, fetchesWhy: fetchesWhy, isLeader: $0.name == leader, previousResponse: known[$0.name], freshness,
+                session)
         }
         facts.responses = all.mapValues(\.answer)
         whyResponses.merge(all.compactMapValues(\.account)) { $1 }
@@ -96,12 +99,12 @@ struct ClusterPoller {
 
     private static func query(
         _ member: Member, fetchesWhy: Bool, isLeader: Bool, previousResponse known: MemberResponse?,
-        _ session: ControlSession
+        _ freshness: Freshness, _ session: ControlSession
     ) async -> (answer: MemberResponse, account: WhyReport.Response?) {
         var answer = MemberResponse(
             status: .unreachable(""), whyResponse: known?.whyResponse, clockAhead: known?.clockAhead ?? .zero)
         do throws(HTTPFailure) {
-            let page = try await session.send(.get, "patroni", to: member, within: .seconds(3))
+            let page = try await session.send(.get, freshness.endpoint("patroni"), to: member, within: .seconds(3))
             guard let json = page.json, json.object != nil else {
                 answer.status = .unreachable("the response is not a JSON object")
                 return (answer, nil)
@@ -113,9 +116,10 @@ struct ClusterPoller {
         }
         // The write comes first, so that the checks for `GET /why` show whether it reaches the replicas.
         if isLeader || answer.acceptsWrites {
-            answer.writeReport = WriteReport(json: await session.fetchJSON("writes", from: member, within: .seconds(6)))
+            answer.writeReport = WriteReport(
+                json: await session.fetchJSON(freshness.endpoint("writes"), from: member, within: .seconds(6)))
         }
-        let account = fetchesWhy ? await session.fetchWhyResponse(from: member) : nil
+        let account = fetchesWhy ? await session.fetchWhyResponse(from: member, freshness) : nil
         if let account {
             answer.whyResponse = account.responseBody
             answer.clockAhead = account.memberClockAhead(of: session.now) ?? answer.clockAhead

@@ -100,7 +100,7 @@ struct TopEventLoop {
     }
 
     private func poll(_ events: AsyncStream<Event>.Continuation) async {
-        var poller = ClusterPoller(scope, group, session)
+        var poller = ClusterPoller(scope, group, session, freshness: .periodic)
         while !Task.isCancelled {
             let start = session.time.now
             do throws(ControlError) { try await poller.readDCS() } catch {

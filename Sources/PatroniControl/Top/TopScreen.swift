@@ -170,11 +170,11 @@ struct TopScreen {
         // Omit the members' problems if an unreachable leader or DCS explains them.
         let isLeaderReachable = assessment.leader?.isUnreachable == false && assessment.facts.dcsError == nil
         for answer in assessment.facts.responses.sorted(by: { $0.key < $1.key }) where isLeaderReachable {
-            guard let trouble = answer.value.whyResponse?["trouble"]?.string else { continue }
+            guard let trouble = answer.value.diagnosis?.problem?.text else { continue }
             notes.append("\(answer.key) reports: \(trouble)")
         }
-        let page = assessment.leader.flatMap { assessment.facts.responses[$0.name]?.whyResponse }
-        if let obstacle = page?["sealed_failover"]?["obstacle"]?.string {
+        let diagnosis = assessment.leader.flatMap { assessment.facts.responses[$0.name]?.diagnosis }
+        if let obstacle = diagnosis?.sealedFailoverObstacle {
             notes.append(
                 "If the leader fails, the failover will have to wait until the leader lock expires: \(obstacle).")
         }

@@ -15,40 +15,42 @@ package struct ClusterProblem: Sendable, Hashable {
     /// Whether the member is out of service.
     package var isSevere: Bool
 
+    /// Distinguishes problems with the same code and member, for example by the name of a slot.
+    package var subject: String?
+
+    /// The subject of a rejected login of the replication user.
+    package static let replicationLoginSubject = "replication"
+
     package init(
-        _ code: ProblemCode, on member: MemberName? = nil, shortLabel: String? = nil, message: String, advice: String,
-        isSevere: Bool = false
+        _ code: ProblemCode, on member: MemberName? = nil, about subject: String? = nil, shortLabel: String? = nil,
+        message: String, advice: String, isSevere: Bool = false
     ) {
         (self.code, self.member, self.message, self.advice, self.isSevere) = (code, member, message, advice, isSevere)
+        self.subject = subject
         self.shortLabel = shortLabel ?? code.rawValue.replacing("-", with: " ")
     }
 
-    /// Creates a problem from a text whose first sentence is the evidence, and whose rest is the advice.
-    package init(_ code: ProblemCode, on member: MemberName? = nil, text: String) {
-        let gap = text.firstRange(of: ". ")
-        self.init(
-            code, on: member, message: gap.map { String(text[...$0.lowerBound]) } ?? text,
-            advice: gap.map { String(text[$0.upperBound...]) } ?? "")
-    }
-
-    /// `state` is a predicate from `slot_problems`, which can be followed by a remedy.
-    package init(slot: String, on member: MemberName, state: String, isLeader: Bool) {
-        self.init(.slotUnusable, on: member, text: "Replication slot \"\(slot)\" on \(member) \(state)".withFullStop)
-        guard advice.isEmpty else { return }
-        advice =
+    package init(slot: String, on member: MemberName, _ problem: SlotProblem, isLeader: Bool) {
+        let generalAdvice =
             isLeader
             ? "Correct the slots setting with \"patronictl edit-config\", or create the database or plugin that the slot requires."
             : "Check that the slot's consumer is running. The log of \(member) has the details."
+        self.init(
+            .slotUnusable, on: member, about: slot,
+            message: "Replication slot \"\(slot)\" on \(member) \(problem.state)".withFullStop,
+            advice: problem.remedy?.withFullStop ?? generalAdvice)
     }
 
     package var severity: ProblemCode.Severity { code.entry.severity }
     package var text: String { advice.isEmpty ? message : "\(message) \(advice)" }
 
     package var json: JSON {
-        [
+        var fields: JSONObject = [
             "code": .string(code.rawValue), "severity": .string(severity.rawValue), "member": JSON(member?.text),
             "evidence": .string(message), "remedy": .string(advice), "manual": .string(code.entry.manual),
         ]
+        fields["subject"] = subject.map(JSON.string)
+        return .object(fields)
     }
 
     /// A code from a newer release becomes ``ProblemCode/other``.
@@ -56,7 +58,13 @@ package struct ClusterProblem: Sendable, Hashable {
         guard let code = json["code"]?.string, let evidence = json["evidence"]?.string else { return nil }
         self.init(
             ProblemCode(rawValue: code) ?? .other, on: json["member"]?.string.map { MemberName($0) },
-            message: evidence, advice: json["remedy"]?.string ?? "")
+            about: json["subject"]?.string, message: evidence, advice: json["remedy"]?.string ?? "")
+    }
+
+    /// Parses the problems of a component's report. Older releases send only `texts`.
+    package static func list(_ code: ProblemCode, typed: JSON?, texts: JSON?) -> [ClusterProblem] {
+        typed?.array?.compactMap(ClusterProblem.init(json:))
+            ?? (texts?.array ?? []).compactMap(\.string).map { LegacyPhrases.problem(code, from: $0) }
     }
 }
 

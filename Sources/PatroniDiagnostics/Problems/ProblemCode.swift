@@ -34,6 +34,7 @@ package enum ProblemCode: String, Sendable, CaseIterable {
     case replayStalled = "replay-stalled"
     case outdatedTimeline = "outdated-timeline"
     case delayedCandidate = "delayed-candidate"
+    case watchdogUnusable = "watchdog-unusable"
     case noFailoverCandidate = "no-failover-candidate"
     case commitsNotSynchronous = "commits-not-synchronous"
     case sitePolicy = "site-policy"
@@ -52,6 +53,8 @@ package enum ProblemCode: String, Sendable, CaseIterable {
     case processSuspended = "process-suspended"
     case sessionsBlocked = "sessions-blocked"
     case serverError = "server-error"
+    case serverCertificate = "server-certificate"
+    case wraparound
     case dcsWriteFails = "dcs-write-fails"
     case etcd
     case virtualIP = "virtual-ip"
@@ -123,6 +126,7 @@ extension ProblemCode {
         case .replayStalled: Entry(.warning, "WAL replay is paused, blocked or stuck.", Self.replication)
         case .outdatedTimeline: Entry(.warning, "A replica is on an earlier timeline.", Self.replication)
         case .delayedCandidate: Entry(.warning, "A delayed replica can be promoted.", "delayed-replica.md")
+        case .watchdogUnusable: Entry(.warning, "A replica lacks its required watchdog.", "split-brain.md")
         case .noFailoverCandidate: Entry(.warning, "No replica could be promoted.", "runbooks/no-leader.md")
         case .commitsNotSynchronous: Entry(.warning, "`synchronous_commit` skips the standbys.", "replication.md")
         case .sitePolicy: Entry(.warning, "`synchronous_cross_site` is not in effect.", "multi-site.md")
@@ -141,13 +145,16 @@ extension ProblemCode {
             Entry(.warning, "The system's sort order might have changed.", "problems.md#collations")
         case .processSuspended: Entry(.warning, "A server process is stopped by a signal.", "problems.md#checks")
         case .sessionsBlocked: Entry(.warning, "A long transaction blocks sessions.", "problems.md#checks")
-        case .serverError: Entry(.warning, "The log has an error about files or resources.", "problems.md#checks")
+        case .serverError: Entry(.warning, "Data files or resources cause errors.", "problems.md#checks")
+        case .serverCertificate:
+            Entry(.warning, "PostgreSQL's TLS files are expiring or unusable.", "problems.md#checks")
+        case .wraparound: Entry(.warning, "Transaction IDs are running out.", "problems.md#wraparound")
         case .dcsWriteFails: Entry(.warning, "The DCS responds, but rejects writes.", Self.availability)
         case .etcd: Entry(.warning, "The cluster's etcd or its maintenance has a problem.", "etcd.md")
         case .virtualIP: Entry(.warning, "The virtual IP might not follow the leader.", "virtual-ip.md#troubleshooting")
         case .other: Entry(.warning, "An agent reports something else, which is quoted.", "troubleshooting.md#symptoms")
         case .clientsRejected: Entry(.info, "Some clients cannot log in or write.", "problems.md#checks")
-        case .statementsFail: Entry(.info, "Statements keep failing with the same error.", "problems.md#checks")
+        case .statementsFail: Entry(.info, "Reserved. Only older releases report it.", "problems.md#checks")
         case .unsafeSetting: Entry(.info, "A setting disables a protection of the data.", "problems.md#checks")
         case .pendingRestart: Entry(.info, "A changed setting requires a restart.", "changing-settings.md")
         case .limitBelowUpstream: Entry(.info, "A limit is below the remote primary's.", "changing-settings.md")

@@ -17,7 +17,7 @@ package struct VolumeReport: Sendable, Hashable {
     /// From this percentage, every volume is reported.
     package static let unconditionalPercentage = 90
 
-    package static let generalAdvice = "Find out with \"du\" what uses the space, or enlarge the volume."
+    private static let generalAdvice = "Find out with \"du\" what uses the space, or enlarge the volume."
 
     package var json: JSON {
         [
@@ -34,7 +34,7 @@ package struct VolumeReport: Sendable, Hashable {
         let state = "\(usage.percentage)% full (\(ByteCount(usage.available).humanReadable) free)"
         let (evidence, advice) = explanation
         return ClusterProblem(
-            .diskFilling, on: member,
+            .diskFilling, on: member, about: cause?.name,
             message: "The volume that contains \"\(path)\" on \(member) is \(state)\(estimate).\(evidence)",
             advice: advice)
     }
@@ -52,6 +52,17 @@ package struct VolumeReport: Sendable, Hashable {
         case .temporaryFiles:
             return (" Queries are writing temporary files.", "Cancel those queries, and set temp_file_limit.")
         case nil: return ("", "\(Self.generalAdvice) Do not delete files in pg_wal.")
+        }
+    }
+}
+
+extension SpaceConsumer {
+    fileprivate var name: String {
+        switch self {
+        case .slot(let name): "slot \(name)"
+        case .archive: "archive"
+        case .tables: "tables"
+        case .temporaryFiles: "temporary files"
         }
     }
 }

@@ -31,15 +31,28 @@ package struct BackupReport: Sendable, Hashable {
     package var copyDirectory: String?
     package var isBackupRunning = false
     package var summary: String?
-    /// One message per problem, including its remedy.
-    package var problems: [String] = []
+    package var problems: [ClusterProblem] = []
 
     package init() {}
+
+    /// Parses the fields that describe no metric.
+    package init?(json: JSON?) {
+        guard let json else { return nil }
+        (summary, copyDirectory, isBackupRunning) = (
+            json["summary"]?.string, json["copy"]?.string, json["running"] == true
+        )
+        problems = ClusterProblem.list(.backup, typed: json["problem_details"], texts: json["problems"])
+    }
+
+    package mutating func addProblem(_ message: String, advice: String?) {
+        problems.append(ClusterProblem(.backup, message: message, advice: advice ?? ""))
+    }
 
     package var json: JSON {
         [
             "latest": JSON(backups?.latest?.iso8601()), "summary": JSON(summary),
-            "problems": .array(problems.map(JSON.string)), "running": .bool(isBackupRunning),
+            "problems": .array(problems.map { .string($0.text) }), "problem_details": .array(problems.map(\.json)),
+            "running": .bool(isBackupRunning),
             "verified": JSON(restoreTests?.latest?.iso8601()), "copy": JSON(copyDirectory),
         ]
     }

@@ -83,3 +83,18 @@ package enum FailedJobKind: String, Sendable {
         }
     }
 }
+
+/// The field `last_failure` of `GET /why`.
+package struct FailedJobReport: Sendable, Hashable {
+    package let kind: FailedJobKind
+    package let task: String?
+    /// The time on the member's clock.
+    package let at: WallTime?
+    package let reason: String?
+
+    package init?(json: JSON?) {
+        guard let json, !json.isNull else { return nil }
+        kind = FailedJobKind(lastFailure: json)
+        (task, at, reason) = (json["task"]?.string, json["at"]?.wallTime, json["why"]?.string)
+    }
+}

@@ -88,8 +88,8 @@ package struct VirtualIPReport: Sendable, Hashable {
 /// Which member holds each virtual IP, and what is wrong. Both lists are empty if no member has a virtual IP.
 package struct VirtualIPSummary: Sendable, Hashable {
     package private(set) var holders: [String] = []
-    /// One message per problem, including its remedy. The most serious problem is first.
-    package private(set) var problems: [String] = []
+    /// The most serious problem is first.
+    package private(set) var problems: [ClusterProblem] = []
 
     /// - Parameters:
     ///   - reports: The report of each member that has responded, or nil if that member has no virtual IP.
@@ -101,17 +101,13 @@ package struct VirtualIPSummary: Sendable, Hashable {
             let names = members.filter { $0.value?.assigned.contains(address) == true }.map(\.key.text)
             if !names.isEmpty { holders.append("Virtual IP \(address) is on \(names.joinedAsList("and")).") }
             if names.count > 1 {
-                problems.append(
-                    """
-                    Address conflict: virtual IP \(address) is assigned to more than one node \
-                    (\(names.joined(separator: ", "))). Check "journalctl -u patroni-vip" on these nodes.
-                    """)
+                add(
+                    "Address conflict: virtual IP \(address) is assigned to more than one node (\(names.joined(separator: ", "))).",
+                    advice: "Check \"journalctl -u patroni-vip\" on these nodes.")
             } else if let mac = members.compactMap({ $0.value?.service?.conflicts[address] }).first {
-                problems.append(
-                    """
-                    Address conflict: another host (MAC address \(mac)) also uses virtual IP \(address). Remove the \
-                    address from that host.
-                    """)
+                add(
+                    "Address conflict: another host (MAC address \(mac)) also uses virtual IP \(address).",
+                    advice: "Remove the address from that host.")
             }
             if let leader = cluster.leaderMember, leader.isRunning, let report = reports[leader.name],
                 !names.contains(leader.name.text)
@@ -119,58 +115,62 @@ package struct VirtualIPSummary: Sendable, Hashable {
                 let advice =
                     report?.configured.contains(address) == true
                     ? "Check \"journalctl -u patroni-vip\"" : "Set virtual_ip.address"
-                problems.append(
+                add(
                     """
                     The leader \(leader.name) does not hold virtual IP \(address), so clients of that address cannot \
-                    reach the leader. \(advice) on \(leader.name).
-                    """)
+                    reach the leader.
+                    """, advice: "\(advice) on \(leader.name).")
             }
         }
         for (name, report) in members {
             let missing = addresses.filter { report?.configured.contains($0) != true }
             for address in missing where cluster.member(name)?.isEligibleForPromotion != false {
-                problems.append(
-                    """
-                    Virtual IP \(address) is not configured on \(name). Set virtual_ip.address \
-                    on \(name), and reload its agent.
-                    """)
+                add(
+                    "Virtual IP \(address) is not configured on \(name).",
+                    advice: "Set virtual_ip.address on \(name), and reload its agent.")
             }
             for address in report?.notListening ?? [] {
-                problems.append(
-                    """
-                    PostgreSQL on \(name) does not listen on virtual IP \(address). Set the host in postgresql.listen \
-                    to "*", and restart PostgreSQL.
-                    """)
+                add(
+                    "PostgreSQL on \(name) does not listen on virtual IP \(address).",
+                    advice: "Set the host in postgresql.listen to \"*\", and restart PostgreSQL.")
             }
-            if let report { problems += Self.serviceProblems(report, on: name) }
+            if let report { addServiceProblems(report, on: name) }
         }
         if let leader = cluster.leaderMember, leader.isRunning, reports[leader.name]??.outage != nil {
             let able = members.filter { $0.key != leader.name && $0.value?.canHold(addresses) == true }.map(\.key)
-            problems.append(Self.handoverMessage(able: able, sync: cluster.sync))
+            addHandoverProblem(able: able, sync: cluster.sync)
         }
+    }
+
+    private mutating func add(_ message: String, advice: String = "") {
+        problems.append(ClusterProblem(.virtualIP, message: message, advice: advice))
     }
 
     /// `able` lists the replicas that could serve the addresses.
-    private static func handoverMessage(able: [MemberName], sync: SyncState) -> String {
-        if able.isEmpty { return "The leader does not switch over, because no other member can serve the virtual IP." }
-        guard sync.isEmpty || able.contains(where: sync.hasStandby) else {
-            return """
-                The leader does not switch over, because no synchronous standby can serve the virtual IP. To make \
-                another replica synchronous, tag the current standby nosync.
+    private mutating func addHandoverProblem(able: [MemberName], sync: SyncState) {
+        if able.isEmpty {
+            add("The leader does not switch over, because no other member can serve the virtual IP.")
+        } else if sync.isEmpty || able.contains(where: sync.hasStandby) {
+            add(
                 """
+                The leader switches over after 10 s, unless the cluster is in maintenance mode, an operation or a \
+                switchover is pending, or a failover slot would be lost.
+                """)
+        } else {
+            add(
+                "The leader does not switch over, because no synchronous standby can serve the virtual IP.",
+                advice: "To make another replica synchronous, tag the current standby nosync.")
         }
-        return """
-            The leader switches over after 10 s, unless the cluster is in maintenance mode, an operation or a switchover \
-            is pending, or a failover slot would be lost.
-            """
     }
 
-    private static func serviceProblems(_ report: VirtualIPReport, on name: MemberName) -> [String] {
+    private mutating func addServiceProblems(_ report: VirtualIPReport, on name: MemberName) {
         guard let service = report.service else {
-            return ["The patroni-vip service is not running on \(name). Run \"systemctl enable --now patroni-vip\"."]
+            return add(
+                "The patroni-vip service is not running on \(name).",
+                advice: "Run \"systemctl enable --now patroni-vip\".")
         }
-        return (service.errors + [service.warning].compactMap(\.self)).map {
-            "The patroni-vip service on \(name) reports: \($0)".withFullStop
+        for text in service.errors + [service.warning].compactMap(\.self) {
+            add("The patroni-vip service on \(name) reports: \(text)".withFullStop)
         }
     }
 }

@@ -5,14 +5,16 @@ import PatroniSupport
 
 /// How a probe determines whether a new client can write.
 package enum WriteProbeKind: Sendable, Hashable {
-    /// The probe commits a write, which is the only proof that writes work.
+    /// The probe opens a connection and commits a write, which is the only proof that writes work.
     case commit
-    /// The probe opens a session and checks for conditions that block writes, without writing. An idle cluster
-    /// therefore generates no WAL to archive, but the probe cannot detect a hung disk.
+    /// The probe checks for conditions that block writes, without writing. An idle cluster therefore generates no WAL
+    /// to archive, but the probe cannot detect a hung disk. It opens a connection only if logins might have changed.
     case readOnlyCheck
+    /// Like ``commit``, but with the connection of ``readOnlyCheck``.
+    case periodicCommit
 
     /// The maximum duration of a probe.
-    package var timeout: Duration { self == .commit ? .seconds(4) : .seconds(2) }
+    package var timeout: Duration { self == .readOnlyCheck ? .seconds(2) : .seconds(4) }
 }
 
 /// The result of testing whether a new client can write to the primary.
@@ -37,7 +39,7 @@ package struct WriteReport: Sendable, Hashable {
     package enum RefusalCause: String, Sendable, Hashable {
         /// PostgreSQL returned an error, and the outcome has its message.
         case serverError = "server_error"
-        /// Only the connection slots that are reserved for superusers are free.
+        /// Only the connection slots that are reserved for privileged roles are free.
         case connectionLimit = "connection_limit"
         case diskFull = "disk_full"
     }

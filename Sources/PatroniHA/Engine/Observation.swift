@@ -62,6 +62,8 @@ package struct Observation: Sendable, Hashable, Codable {
     package var isHandoverPrepared: Bool?
     /// See ``LastSeenDCSState/unfencedLeader``.
     package var savedUnfencedLeader: Member?
+    /// Since when PostgreSQL has not responded to any query, including those between cycles.
+    package var serverUnresponsiveSince: Moment?
 
     private enum CodingKeys: String, CodingKey {
         case now, wallTime, me, tags, site, settings, dcs = "store", lastClusterWithLeader, dataDirectory = "directory",
@@ -73,7 +75,7 @@ package struct Observation: Sendable, Hashable, Codable {
         case failsafe, sealedFailover = "sealing", nameConflict, dcsRollback = "rollback", hasPendingPromotionRequest =
             "hasPromotionRequest", postgresSuspendedSince = "suspendedSince", isUnconfirmedClone,
             needsHandoverPreparation, isHandoverPrepared, failedUpstream, savedUnfencedLeader, wasRestoredWithoutLeader
-        case backupReplayFailure, backupReplayTarget
+        case backupReplayFailure, backupReplayTarget, serverUnresponsiveSince
     }
 
     package init(

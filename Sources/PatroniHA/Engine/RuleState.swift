@@ -147,7 +147,7 @@ extension RuleState {
             unresponsiveSince = nil
             if observation.job == nil { deriveRoleFromControlData(observation) }
         case .unresponsive:
-            unresponsiveSince = unresponsiveSince ?? observation.now
+            unresponsiveSince = unresponsiveSince ?? observation.serverUnresponsiveSince ?? observation.now
             wasPostgresRunning = true
             if observation.job == nil { deriveRoleFromControlData(observation) }
         case .stopped:

@@ -67,8 +67,14 @@ enum UnresponsiveServerRules {
     }
 
     private static func timeoutBeforeKill(_ situation: Situation) -> Duration {
-        situation.cluster?.sealedFailoverObstacle(situation.settings) == nil
-            ? min(max(.seconds(5), situation.settings.effectiveSealedFailoverSilence), situation.settings.ttl / 2)
-            : situation.settings.ttl / 2
+        situation.settings.timeoutBeforeKillingPrimary(in: situation.cluster)
+    }
+}
+
+extension ClusterSettings {
+    /// How long a primary must be unresponsive and inactive before it is killed.
+    package func timeoutBeforeKillingPrimary(in cluster: Cluster?) -> Duration {
+        cluster?.sealedFailoverObstacle(self) == nil
+            ? min(max(.seconds(5), effectiveSealedFailoverSilence), ttl / 2) : ttl / 2
     }
 }

@@ -10,7 +10,8 @@ import PatroniSupport
 /// until TCP or `wal_sender_timeout` times out. This check runs every second and removes the standby within `ttl`, so a
 /// lost standby never blocks writes for longer than a lost primary would.
 ///
-/// A standby whose agent has also stopped accepting heartbeats is ``unresponsive`` much sooner.
+/// A standby that flushes no WAL at all, or whose agent has also stopped accepting heartbeats, is ``unresponsive`` much
+/// sooner. It is then replaced if another standby is working.
 package struct StalledStandbyDetector: Sendable, Hashable {
     private struct StandbyRecord: Sendable, Hashable {
         /// The normalized member name.
@@ -18,6 +19,10 @@ package struct StalledStandbyDetector: Sendable, Hashable {
         var confirmedLSN = LSN.zero
         /// When the standby last made progress, if it has unconfirmed WAL.
         var unconfirmedWALSince: Moment?
+        var flushedLSN = LSN.zero
+        /// When the standby last flushed WAL, if it has more to flush. Unlike the replay LSN, which `remote_apply`
+        /// requires, a standby reports every change of its flush LSN immediately.
+        var unflushedWALSince: Moment?
         /// The LSN that a stalled standby must confirm before it can be synchronous again.
         var catchUpTarget: LSN?
         /// The LSN that an unresponsive standby must confirm before it counts as responsive again.
@@ -34,7 +39,10 @@ package struct StalledStandbyDetector: Sendable, Hashable {
     /// The time without an accepted heartbeat after which a standby can be unresponsive. It tolerates two lost heartbeats.
     package static let heartbeatTimeout = Heartbeat.period * 3
 
-    /// The standbys that neither accept heartbeats nor confirm pending WAL. Their nodes have probably failed.
+    /// The time without flushing any pending WAL after which a standby is unresponsive, even if its agent works.
+    package static let flushTimeout = Duration.seconds(2)
+
+    /// The standbys whose nodes have probably failed, or whose PostgreSQL is probably frozen.
     package var unresponsive: Set<String> { Set(entries.lazy.filter { $0.recoveryTarget != nil }.map(\.name)) }
 
     func confirmedLSN(of name: String) -> LSN? { entries.first { $0.name == name }?.confirmedLSN }
@@ -47,7 +55,7 @@ package struct StalledStandbyDetector: Sendable, Hashable {
     }
 
     mutating func update(_ view: SynchronousReplication.StepInput) {
-        var found: [(name: String, position: LSN)] = []
+        var found: [(name: String, position: LSN, flushed: LSN)] = []
         for stream in view.status.streams {
             guard let position = stream.confirmedLSN(forSynchronousCommit: view.status.synchronousCommitLevel) else {
                 continue
@@ -55,13 +63,14 @@ package struct StalledStandbyDetector: Sendable, Hashable {
             let name = stream.name.lowercasedApplicationName
             if let place = found.firstIndex(where: { $0.name == name }) {
                 found[place].position = max(found[place].position, position)
+                found[place].flushed = max(found[place].flushed, stream.flushed ?? position)
             } else {
-                found.append((name, position))
+                found.append((name, position, stream.flushed ?? position))
             }
         }
         let end = view.status.endOfWAL
         // The state of a disconnected standby is discarded, so it starts fresh when it reconnects.
-        entries = found.map { name, position in
+        entries = found.map { name, position, flushed in
             var entry = entries.first { $0.name == name } ?? StandbyRecord(name: name)
             if position >= end {
                 entry.unconfirmedWALSince = nil
@@ -76,6 +85,12 @@ package struct StalledStandbyDetector: Sendable, Hashable {
             if let since = entry.unconfirmedWALSince, view.now - since >= Heartbeat.period,
                 let age = view.heartbeatAges[name], age >= Self.heartbeatTimeout
             {
+                entry.recoveryTarget = entry.recoveryTarget ?? end
+            }
+            let isFlushing = flushed > entry.flushedLSN
+            entry.unflushedWALSince = flushed >= end ? nil : isFlushing ? view.now : entry.unflushedWALSince ?? view.now
+            entry.flushedLSN = flushed
+            if let since = entry.unflushedWALSince, view.now - since >= Self.flushTimeout {
                 entry.recoveryTarget = entry.recoveryTarget ?? end
             }
             if let least = entry.recoveryTarget, position >= least { entry.recoveryTarget = nil }

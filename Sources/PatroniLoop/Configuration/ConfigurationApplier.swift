@@ -82,8 +82,9 @@ final class ConfigurationApplier {
 
     /// Passes on whether this member is the standby leader, which is the only role that PostgreSQL does not report.
     func applyRole() async {
-        // Without the leader lock, this member cannot rule out that another one has been promoted.
-        if settings.isStandbyCluster, confirmsDemotion != (cluster.current?.leader?.name == config.memberName) {
+        // Without the leader lock, this member cannot rule out that another one has been promoted. Its own promotion can
+        // be delayed, and the other site must not take this cluster for demoted in the meantime.
+        if confirmsDemotion != (settings.isStandbyCluster && cluster.current?.leader?.name == config.memberName) {
             confirmsDemotion.toggle()
             await waitForPostgres(
                 Task { [configurator, confirmsDemotion] in await configurator.setConfirmsDemotion(confirmsDemotion) })

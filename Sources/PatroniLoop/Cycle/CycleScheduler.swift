@@ -48,18 +48,18 @@ final class CycleScheduler {
         if let promise = lease.current.failsafePromise, promise.isValid(at: lastStart) {
             deadline = min(deadline, promise.until)
         }
-        await waitPollingSyncStandbys(until: deadline)
+        await waitPollingPrimary(until: deadline)
         if interval < .milliseconds(100) { rateLimiter.recordImmediateRerun() }
     }
 
-    private func waitPollingSyncStandbys(until deadline: Moment, isolation: isolated any Actor = #isolation) async {
+    private func waitPollingPrimary(until deadline: Moment, isolation: isolated any Actor = #isolation) async {
         var deadline = deadline
         while true {
             let next = syncReplication.pollInterval.map { min(deadline, now + $0) } ?? deadline
             let cause = await wakeUp.wait(until: next, time: time)
             rateLimiter.recordWakeUp(cause)
             if cause != nil || now >= deadline { return }
-            if let delay = await syncReplication.reconcile(until: min(deadline, now + Self.syncCatchUpTimeout)) {
+            if let delay = await syncReplication.poll(until: min(deadline, now + Self.syncCatchUpTimeout)) {
                 deadline = min(deadline, now + delay)
             }
         }

@@ -67,11 +67,14 @@ final class HACycle {
     func run(isolation: isolated any Actor = #isolation) async -> Result {
         jobRunner.collectFinishedJob()
         fencing.reportFencing()
-        let observation = await cycleObserver.observe()
+        var observation = await cycleObserver.observe()
         if await upgrades.resolveConvertedData() { return .completed(rerunAfter: .zero) }
-        ruleState.adjustHangTimer(
-            cycleStart: observation.now, wasSuspended: suspension.wasSuspended(since: postgres.observedAt),
-            ttl: settings.ttl)
+        let wasSuspended = suspension.wasSuspended(since: min(postgres.observedAt, postgres.unresponsiveSince ?? now))
+        ruleState.adjustHangTimer(cycleStart: observation.now, wasSuspended: wasSuspended, ttl: settings.ttl)
+        if wasSuspended {
+            postgres.recordSuspension()
+            observation.serverUnresponsiveSince = nil
+        }
         var cycle = DecisionCycle(observation, ruleState.current)
         var record = CycleRecord(observation: observation, ruleState: ruleState.current, steps: [])
         while true {

@@ -87,6 +87,7 @@ final class ObservationBuilder {
             observation.isHandoverPrepared = request == jobs.preparedRequest ? true : nil
         }
         observation.savedUnfencedLeader = cluster.rollbackDetector.lastSeen.unfencedLeader
+        observation.serverUnresponsiveSince = postgres.unresponsiveSince
         observation.nameConflict = duplicates.conflict
         observation.dcsRollback = cluster.rollbackDetector.rollback
         observation.hasPendingPromotionRequest = server.hasPromotionRequest ? true : nil

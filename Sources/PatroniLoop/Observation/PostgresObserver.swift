@@ -1,6 +1,7 @@
 // Queries the state of PostgreSQL within a deadline.
 
 import PatroniClusterModel
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
@@ -46,7 +47,7 @@ final class PostgresObserver {
     /// Queries PostgreSQL and returns its state, or `unresponsive` if the query times out. The result is applied to the
     /// lease immediately, because a slow DCS can delay the rest of the cycle.
     func query(startedAt start: Moment, isolation: isolated any Actor = #isolation) async -> ServerObservation {
-        let deadline = start + Timeouts.query
+        let deadline = queryDeadline(startingAt: start)
         var timedOut = ServerObservation(
             directory: postgres.latest.directory, status: .unresponsive("the PostgreSQL status check timed out"),
             slotLSNs: postgres.latest.slotLSNs, parametersPendingRestart: postgres.latest.parametersPendingRestart)
@@ -63,8 +64,17 @@ final class PostgresObserver {
             return timedOut
         }
         pendingQuery = nil
+        if case .unresponsive = state.status, now >= deadline { postgres.recordTimeout(ofQuerySentAt: start) }
         updateLease(with: state)
         return state
+    }
+
+    /// The query to an unresponsive primary ends when the rules can decide about it. Its login continues across queries.
+    private func queryDeadline(startingAt start: Moment) -> Moment {
+        let regular = start + Timeouts.query
+        guard ruleState.role == .primary, let since = ruleState.current.unresponsiveSince else { return regular }
+        let decision = since + settings.timeoutBeforeKillingPrimary(in: cluster.current)
+        return decision > start ? min(regular, max(decision, start + Timeouts.query / 2)) : regular
     }
 
     private func updateLease(with state: ServerObservation, isolation: isolated any Actor = #isolation) {

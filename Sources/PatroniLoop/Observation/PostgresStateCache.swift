@@ -15,6 +15,9 @@ final class PostgresStateCache {
     /// Whether the callbacks have been notified that PostgreSQL is running.
     private(set) var hasRunStartCallback = false
 
+    /// Since when PostgreSQL has not responded to any query. It is set only by a query that has timed out.
+    private(set) var unresponsiveSince: Moment?
+
     init(at now: Moment) { observedAt = now }
 
     var status: ServerStatus { latest.status }
@@ -31,9 +34,17 @@ final class PostgresStateCache {
     /// Stores the result of a status query. If `start` is nil, ``observedAt`` is left unchanged.
     func record(_ state: ServerObservation, queriedAt start: Moment? = nil) {
         latest = state
+        if case .unresponsive = state.status {} else { unresponsiveSince = nil }
         if state.directory != .empty || state.status == .stopped { hasReadDirectory = true }
         if let start { observedAt = start }
     }
+
+    func recordTimeout(ofQuerySentAt sent: Moment) {
+        unresponsiveSince = unresponsiveSince ?? sent + PrimaryLiveness.observationDelay
+    }
+
+    /// Discards the time for which the agent itself has kept PostgreSQL from responding.
+    func recordSuspension() { unresponsiveSince = nil }
 
     func recordCloneConfirmed() { latest.isUnconfirmedClone = false }
     func recordCloneCapability(withoutLeader isPossible: Bool) { canCloneWithoutLeader = isPossible }

@@ -64,7 +64,7 @@ final class SyncPlanner {
         }
         for name in cluster.sync.standbys
         where plan.replacedStandbys.subtracting(previous.replacedStandbys).contains(name.lowercasedApplicationName) {
-            log.warning("replacing synchronous standby \"\(name)\": it accepts no heartbeats and confirms no WAL")
+            log.warning("replacing synchronous standby \"\(name)\": it confirms no WAL, but another standby does")
         }
         for name in plan.namesUsedByOtherClients where !previous.namesUsedByOtherClients.contains(name) {
             log.warning(

@@ -54,11 +54,31 @@ final class SyncReplicationManager {
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
-    /// How soon the standbys must be checked between cycles, or nil if they need no check. Commits hang while a
-    /// synchronous standby is down.
+    /// How soon the primary must be queried between cycles, or nil if it needs no check. Commits hang while a
+    /// synchronous standby is down, and a sealed failover must not wait for the next cycle to detect a frozen primary.
     var pollInterval: Duration? {
-        guard settings.managesSynchronousStandbys, lease.isValid, postgres.status.isPrimary else { return nil }
+        guard settings.managesSynchronousStandbys || takeoverLists.allowsSealing, lease.isValid,
+            postgres.status.isPrimary
+        else { return nil }
         return syncPlanner.pollInterval(for: cluster.current?.sync.standbys ?? [])
+    }
+
+    /// Checks the primary between two cycles. Returns the delay until the next cycle, or nil if it needs none.
+    func poll(until deadline: Moment, isolation: isolated any Actor = #isolation) async -> Duration? {
+        if settings.managesSynchronousStandbys { return await reconcile(until: deadline) }
+        guard jobs.isIdle else { return nil }
+        return await queryStatus() == nil ? retryDelay : nil
+    }
+
+    private func queryStatus() async -> SynchronousStatus? {
+        let sent = now
+        let status = await synchronous.synchronousStatus(by: sent + Timeouts.query)
+        if status == nil, now >= sent + Timeouts.query { postgres.recordTimeout(ofQuerySentAt: sent) }
+        return status
+    }
+
+    private var retryDelay: Duration {
+        postgres.unresponsiveSince == nil ? postgres.retryDelay(loopWait: settings.loopWait) : .zero
     }
 
     /// Whether a new primary should briefly postpone its checkpoint, so that its first synchronous standby can connect.
@@ -91,9 +111,7 @@ final class SyncReplicationManager {
             if settings.isSynchronous, takeoverLists.writeDeadlines.forSuccessorsKey.isEarlyTakeoverPossible {
                 return .milliseconds(100)
             }
-            guard let status = await synchronous.synchronousStatus(by: now + Timeouts.query) else {
-                return postgres.retryDelay(loopWait: settings.loopWait)
-            }
+            guard let status = await queryStatus() else { return retryDelay }
             switch syncPlanner.nextStep(in: state, status: status) {
             case .noChangeNeeded: return nil
             case .restoreConfiguredStandbyNames: return await restoreConfiguredStandbyNames() ? nil : .seconds(1)

@@ -33,9 +33,9 @@ package struct AgentBackend: APIBackend {
         await ports.server.monitor.probeWrite(kind, by: ports.time.now + kind.timeout)
     }
 
-    package func checkHealth() async -> MemberHealth {
+    package func checkHealth(_ freshness: Freshness) async -> MemberHealth {
         let members = ports.status.current.cluster?.members.map(\.name) ?? []
-        var health = await ports.server.monitor.checkHealth(members: members)
+        var health = await ports.server.monitor.checkHealth(members: members, freshness)
         if await agent.isConfigurationFileRejected {
             // The error can quote the file, so it appears only in the log.
             let name = ports.status.current.name

@@ -21,7 +21,7 @@ package protocol ServerMonitoring: Sendable {
     /// Tests whether a new client can write. Returns nil if the server is not a primary.
     func probeWrite(_ kind: WriteProbeKind, by deadline: Moment) async -> WriteReport?
     /// Runs the diagnostic checks of this node, and of the replication to `members`, within two seconds.
-    func checkHealth(members: [MemberName]) async -> MemberHealth
+    func checkHealth(members: [MemberName], _ freshness: Freshness) async -> MemberHealth
     /// Compares the local WAL with that of the standby cluster's source. Returns nil except on a running standby leader.
     func checkSource() async -> SourceReport?
     /// Returns whether the PostgreSQL server of another member responds. An error message counts as a response.

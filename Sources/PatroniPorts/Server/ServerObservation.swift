@@ -1,6 +1,7 @@
 // The state of the local PostgreSQL server in one HA cycle.
 
 import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniSupport
 
 /// The result of one observation of the server and its data directory.
@@ -12,7 +13,7 @@ package struct ServerObservation: Sendable {
     /// The logical slots that this replica has yet to copy from the primary.
     package var logicalSlotsToCopy: [String]
     /// The reason why each desired slot is missing or unusable, keyed by slot name.
-    package var slotProblems: [String: String] = [:]
+    package var slotProblems: [String: SlotProblem] = [:]
     /// See ``Member/slotsWithoutPosition``.
     package var slotsWithoutPosition: [String] = []
     /// The `old_value` and `new_value` of each parameter whose change requires a restart (CFG-277).

@@ -1,6 +1,7 @@
 // Renders a snapshot as the body of `GET /patroni` and of every health check, with the fields in Patroni's order.
 
 import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniHA
 import PatroniSupport
 
@@ -77,10 +78,7 @@ package enum StatusPage {
         if let sync = snapshot.syncBeforeDCSRestore { out["sync_before_dcs_restore"] = .object(sync.json) }
         if let replaced = snapshot.replacedData { out[ReplacedData.statusPageKey] = try? JSON(encoding: replaced) }
         if snapshot.hasWatchdogFailed { out["watchdog_failed"] = true }
-        if !snapshot.slotProblems.isEmpty {
-            let problems = snapshot.slotProblems.sorted { $0.key < $1.key }
-            out["slot_problems"] = .object(JSONObject(problems.map { ($0.key, JSON.string($0.value)) }))
-        }
+        SlotProblem.add(snapshot.slotProblems, to: &out)
         if snapshot.logQueueSize > 2 {
             out["logger_queue_size"] = .int(Int64(snapshot.logQueueSize))
             if snapshot.logRecordsLost > 0 { out["logger_records_lost"] = .int(Int64(snapshot.logRecordsLost)) }

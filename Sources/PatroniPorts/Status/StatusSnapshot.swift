@@ -2,6 +2,7 @@
 
 import PatroniClusterModel
 import PatroniConfiguration
+import PatroniDiagnostics
 import PatroniHA
 import PatroniSupport
 import Synchronization
@@ -37,7 +38,7 @@ package struct StatusSnapshot: Sendable, Hashable {
     package var systemIdentifier: SystemIdentifier?
     package var pendingRestartReason: JSONObject?
     /// Why a slot that this member should have is missing or unusable, by slot name.
-    package var slotProblems: [String: String] = [:]
+    package var slotProblems: [String: SlotProblem] = [:]
     package var backupReplay: BackupReplayStatus?
     package var scheduledRestart: ScheduledRestart?
     package var diagnosticConditions = ServerDiagnosticConditions()

@@ -4,7 +4,7 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 
-/// Owns the agent's three persistent connections to the local server, and the address to which they connect. The
+/// Owns the agent's persistent connections to the local server, and the address to which they connect. The
 /// connections are separate, so that slow work on one cannot delay the others.
 @PostgresActor
 package final class ServerConnections {
@@ -15,6 +15,8 @@ package final class ServerConnections {
     let statusInspector: ServerInspector
     /// The connection for the REST API.
     let restAPIInspector: ServerInspector
+    /// The connection for the diagnostic checks. It is opened only when something reads their results.
+    let diagnosticsInspector: ServerInspector
     /// The connection for statements that can take longer than a status query.
     private var cachedMaintenanceConnection: SQLConnection?
     private let maintenanceLogin: BackgroundLogin
@@ -27,6 +29,7 @@ package final class ServerConnections {
         self.time = time
         statusInspector = ServerInspector(instance.settings, .heartbeat, time: time)
         restAPIInspector = ServerInspector(instance.settings, .restAPI, time: time)
+        diagnosticsInspector = ServerInspector(instance.settings, .restAPI, time: time)
         maintenanceLogin = BackgroundLogin(time: time)
     }
 
@@ -47,12 +50,14 @@ package final class ServerConnections {
         self.runningAddress = runningAddress
         await statusInspector.update(settings)
         await restAPIInspector.update(settings)
+        await diagnosticsInspector.update(settings)
     }
 
     /// Closes all persistent connections. Each one reopens when it is next used.
     func closeAll() async {
         await statusInspector.close()
         await restAPIInspector.close()
+        await diagnosticsInspector.close()
         // The close runs in the background, because the connection might be blocked on an unresponsive server.
         if let cachedMaintenanceConnection { Task { await cachedMaintenanceConnection.close() } }
         cachedMaintenanceConnection = nil

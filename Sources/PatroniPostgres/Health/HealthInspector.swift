@@ -12,8 +12,8 @@ import SystemPackage
 final class HealthInspector {
     /// How long a caller waits. It is below the timeout of requests between members.
     private static let responseTimeout = Duration.milliseconds(1800)
-    /// How long a result is reused.
-    private static let lifetime = Duration.seconds(1)
+    /// How long periodic readers reuse the result of the ``ConfigurationChecks``, unless the server is reloaded.
+    private static let configurationLifetime = Duration.seconds(30)
     /// How long the problems of a result are reported if the next check is late. A result without problems is never
     /// used in that way.
     private static let fallbackLifetime = Duration.seconds(15)
@@ -23,23 +23,34 @@ final class HealthInspector {
     private let restarts: PendingRestartTracker
     private let volumes: VolumeMonitor
     private var status = ServerStatus.stopped
-    private var runningCheck: PendingValue<MemberHealth>?
-    private var lastResult: (at: Moment, health: MemberHealth)?
+    private var reloadTime: WallTime?
+    private var runningChecks: [Freshness: PendingValue<MemberHealth>] = [:]
+    private var lastResult: (at: Moment, freshness: Freshness, health: MemberHealth)?
+    private var lastConfigurationResult: (at: Moment, checks: ConfigurationChecks)?
     /// Nil while a sample is being taken.
     private var nextSample: Moment? = Moment(nanoseconds: 0)
     private var lastReserveError: FileError?
-    private var logErrors = LogErrorMonitor()
+    private let logErrors = LogErrorMonitor()
     private var isLogMarkOutdated = false
 
     init(_ base: BaseComponents, restarts: PendingRestartTracker) {
-        (self.base, self.restarts, volumes) = (base, restarts, VolumeMonitor(time: base.time))
+        (self.base, self.restarts, volumes) = (base, restarts, VolumeMonitor(base.connections, time: base.time))
     }
 
     private var time: any TimeSource { base.time }
     private var name: MemberName { base.instance.name }
 
     /// Samples the volumes and maintains the WAL reserve in the background.
-    func record(_ status: ServerStatus) {
+    func record(_ status: ServerStatus, reloadedAt reloadTime: WallTime?) {
+        if exchange(&self.reloadTime, with: reloadTime) != reloadTime {
+            (lastResult, lastConfigurationResult) = (nil, nil)
+            // A reload can change who is allowed to log in.
+            Task { await base.connections.diagnosticsInspector.close() }
+        }
+        if status.isPrimary != self.status.isPrimary || status.running?.isStreaming != self.status.running?.isStreaming
+        {
+            lastResult = nil
+        }
         // A replica's errors, such as rejected writes, no longer apply after its promotion.
         if status.isPrimary != self.status.isPrimary { isLogMarkOutdated = true }
         self.status = status
@@ -49,12 +60,11 @@ final class HealthInspector {
         Task {
             await maintainReserve(isServerRunning: isRunning)
             let keepsMarks = !exchange(&isLogMarkOutdated, with: false) && isRunning
-            logErrors = await offPool { [logErrors, directory = base.instance.settings.dataDirectory, now = time.now] in
-                var monitor = keepsMarks ? logErrors : LogErrorMonitor()
-                if isRunning { monitor.mark(.current(in: directory), at: now) }
-                return monitor
+            await offPool { [logErrors, directory = base.instance.settings.dataDirectory, now = time.now] in
+                if !keepsMarks { logErrors.reset() }
+                if isRunning { logErrors.mark(.current(in: directory), at: now) }
             }
-            await volumes.sample(base.connections.settings, isServerRunning: isRunning)
+            await volumes.sample(isServerRunning: isRunning)
             nextSample = time.now + Self.sampleInterval
         }
     }
@@ -71,14 +81,18 @@ final class HealthInspector {
         }
     }
 
-    func check(members: [MemberName]) async -> MemberHealth {
-        if let lastResult, time.now - lastResult.at < Self.lifetime { return lastResult.health }
-        let pending = runningCheck ?? PendingValue<MemberHealth>()
-        if runningCheck == nil {
-            runningCheck = pending
+    /// Only a check for `.current` logs in, and only its result satisfies such a request.
+    func check(members: [MemberName], _ freshness: Freshness) async -> MemberHealth {
+        if let lastResult, time.now - lastResult.at < freshness.lifetime,
+            freshness == .periodic || lastResult.freshness == .current
+        {
+            return lastResult.health
+        }
+        let pending = runningChecks[freshness] ?? PendingValue<MemberHealth>()
+        if runningChecks.updateValue(pending, forKey: freshness) == nil {
             Task {
-                let health = await runChecks(members: members)
-                (lastResult, runningCheck) = ((time.now, health), nil)
+                let health = await runChecks(members: members, freshness)
+                (lastResult, runningChecks[freshness]) = ((time.now, freshness, health), nil)
                 pending.resolve(health)
             }
         }
@@ -97,21 +111,15 @@ final class HealthInspector {
             advice: advice)
     }
 
-    private func runChecks(members: [MemberName]) async -> MemberHealth {
+    private func runChecks(members: [MemberName], _ freshness: Freshness) async -> MemberHealth {
         let (settings, deadline) = (base.connections.settings, time.now + .seconds(5))
         let snapshotWait = status.running?.loginRefusal.flatMap { $0.isAwaitingSnapshot == true ? $0 : nil }
         let isUp = base.tracker.isRunning && status != .starting && status != .stopped && snapshotWait == nil
-        async let reports = volumes.reports(settings, isServerRunning: isUp)
+        async let reports = volumes.reports(isServerRunning: isUp)
         var health = MemberHealth()
+        var corruption: ClusterProblem?
         do throws(SQLError) {
-            if isUp {
-                let connection = try await SQLConnection.open(
-                    settings.localConnection(.restAPI), by: deadline, time: time)
-                try await ServerChecks(
-                    name: name, members: members, connection: connection, time: time, deadline: deadline
-                ).addFindings(to: &health)
-                await connection.close()
-            }
+            if isUp { corruption = try await queryServer(members: members, freshness, into: &health, by: deadline) }
         } catch {
             // The member's state already shows a start or a shutdown.
             let isChanging = if case .cannotConnect(.startingOrStopping, _) = error { true } else { false }
@@ -122,7 +130,10 @@ final class HealthInspector {
         }
         health.volumes = await reports
         health.problems += await unwritableDirectories(of: ServerFiles(settings))
-        if isUp { health.problems += await suspendedProcesses() + recentErrors(in: settings.dataDirectory) }
+        if isUp {
+            health.problems += await suspendedProcesses()
+            await addLoggedErrors(to: &health, corruption: corruption)
+        }
         health.problems += health.volumes.compactMap { $0.problem(on: name) } + invalidParameters
         if base.tracker.isRunning, status.running.map({ $0.isPrimary || $0.isStreaming }) != true {
             let directory = settings.dataDirectory
@@ -136,6 +147,30 @@ final class HealthInspector {
         }
         health.limitsOfUpstream = await limitsOfUpstream(by: deadline)
         return health
+    }
+
+    /// Returns the evidence of corruption, and adds the other findings.
+    private func queryServer(
+        members: [MemberName], _ freshness: Freshness, into health: inout MemberHealth, by deadline: Moment
+    ) async throws(SQLError) -> ClusterProblem? {
+        let settings = base.connections.settings
+        let connection =
+            freshness == .current
+            ? try await SQLConnection.open(settings.localConnection(.restAPI), by: deadline, time: time)
+            : try await base.connections.diagnosticsInspector.openConnection(by: deadline)
+        if freshness == .current
+            || lastConfigurationResult.map({ time.now - $0.at >= Self.configurationLifetime }) ?? true
+        {
+            let checks = try await ConfigurationChecks.run(
+                on: name, connection, dataDirectory: settings.dataDirectory, by: deadline)
+            lastConfigurationResult = (time.now, checks)
+        }
+        health.problems += lastConfigurationResult?.checks.problems ?? []
+        health.tlsFiles = lastConfigurationResult?.checks.tlsFiles
+        return try await ServerChecks(
+            name: name, members: members, connection: connection, time: time, deadline: deadline
+        )
+        .addFindings(to: &health)
     }
 
     private var invalidParameters: [ClusterProblem] {
@@ -160,40 +195,20 @@ final class HealthInspector {
         ]
     }
 
-    private func recentErrors(in directory: FilePath) async -> [ClusterProblem] {
-        let reportsReadOnly = status.isPrimary && !isLogMarkOutdated
-        return await offPool { [logErrors, name] in
-            Self.problems(
-                in: logErrors.recentMessages(in: .current(in: directory)), on: name, reportsReadOnly: reportsReadOnly)
+    /// `corruption` is added unless the log has such an error, which also names the file.
+    private func addLoggedErrors(to health: inout MemberHealth, corruption: ClusterProblem?) async {
+        let settings = base.instance.settings
+        let classifier = LogErrorClassifier(
+            member: name, replicationUser: settings.replication.username,
+            reportsReadOnly: status.isPrimary && !isLogMarkOutdated)
+        let (logged, obstacle) = await offPool { [logErrors, now = time.now] in
+            logErrors.check(.current(in: settings.dataDirectory), at: now, classify: classifier.problem)
         }
-    }
-
-    /// Problems are public and part of `patronictl report`, so they quote only allowed text. This call can block.
-    nonisolated static func problems(in messages: [ServerLogText.Message], on name: MemberName, reportsReadOnly: Bool)
-        -> [ClusterProblem]
-    {
-        func text(_ message: ServerLogText.Message) -> String { message.allowedText ?? ServerLogText.omittedText }
-        func problem(_ code: ProblemCode, _ text: String, _ advice: String) -> ClusterProblem {
-            let quoted = Redaction.redactText(text).escapedForDisplay
-            return ClusterProblem(
-                code, on: name, message: "PostgreSQL on \(name) has logged in the last minute: \(quoted)".withFullStop,
-                advice: advice)
+        health.logCheckObstacle = health.logCheckObstacle ?? obstacle
+        if let corruption, !logged.contains(where: { $0.subject == corruption.subject }) {
+            health.problems.append(corruption)
         }
-        let rejection = messages.reversed().lazy.compactMap {
-            $0.isReadOnlyError && reportsReadOnly ? text($0) : $0.clientRejection
-        }.first
-        // A single failure is often an administrator's typing error.
-        let failures = Dictionary(grouping: messages.filter(\.isStatementFailure), by: \.text)
-        let repeated = failures.filter { $0.value.count >= 3 }.min { $0.key < $1.key }?.value.first
-        return [
-            repeated.map { problem(.statementsFail, text($0), "Check whether that affects an application.") },
-            messages.last(where: \.isSystemError).map {
-                let remedy = "A data page is corrupt. Check the storage, and switch over to an intact replica."
-                return problem(
-                    .serverError, text($0), $0.text.hasPrefix("invalid page") ? remedy : "See its log for the details.")
-            },
-            rejection.map { problem(.clientsRejected, $0, "Check whether that client is an application.") },
-        ].compactMap(\.self)
+        health.problems += logged
     }
 
     private func unwritableDirectories(of files: ServerFiles) async -> [ClusterProblem] {

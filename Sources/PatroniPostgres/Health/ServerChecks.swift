@@ -1,4 +1,4 @@
-// The checks that query the running server.
+// The checks of the running server's state. One statement serves all of them.
 
 import PatroniClusterModel
 import PatroniDiagnostics
@@ -18,52 +18,51 @@ struct ServerChecks: Sendable {
     /// Less WAL than this might be one incomplete record, which cannot be replayed yet.
     private static let minimumReplayBacklog = ByteCount(1 << 20)
 
-    func addFindings(to health: inout MemberHealth) async throws(SQLError) {
-        // Reading `pg_file_settings` updates this session's `pending_restart`, which the next query uses.
-        _ = try await connection.query("SELECT count(*) FROM pg_file_settings", by: deadline)
-        let row = try await connection.queryWithConfiguredSettings(Self.settingsQuery, by: deadline).first
-        health.synchronousCommit = row?["level"]
-        if let error = row?["file_error"] ?? row?["hba_error"] ?? row?["library_error"] {
+    /// Returns the evidence of corruption separately, because the log might have a more specific one.
+    func addFindings(to health: inout MemberHealth) async throws(SQLError) -> ClusterProblem? {
+        let rows = try await connection.query(Self.stateQuery, by: deadline)
+        guard let row = rows.first else { return nil }
+        health.synchronousCommit = row["level"]
+        if !row.bool("logs_errors") { health.logCheckObstacle = "log_destination or log_min_messages excludes them" }
+        let gap =
+            row.bool("has_archiver") ? try await StreamedArchive.timelineGap(on: name, connection, by: deadline) : nil
+        health.problems += [archivingProblem(in: row), gap, WraparoundCheck.problem(on: name, in: row)].compactMap(
+            \.self)
+        for slot in (row["lost_slots"] ?? "").split(separator: ",") {
             health.problems.append(
                 ClusterProblem(
-                    .invalidConfigurationFile, on: name,
-                    message: "PostgreSQL on \(name) has an invalid configuration: \(error).",
-                    advice: "Correct it. Until then, a reload might have no effect, and a restart might fail."))
-        }
-        let gap = try await StreamedArchive.timelineGap(on: name, connection, by: deadline)
-        let collation = try await CollationCheck.problem(on: name, connection, by: deadline)
-        health.problems += [row.flatMap(archivingProblem), gap, collation].compactMap(\.self)
-        for slot in try await connection.query(Self.lostSlotsQuery, by: deadline).compactMap({ $0[0] }) {
-            health.problems.append(
-                ClusterProblem(
-                    .slotUnusable, on: name, message: "Replication slot \"\(slot)\" on \(name) has been invalidated.",
+                    .slotUnusable, on: name, about: String(slot),
+                    message: "Replication slot \"\(slot)\" on \(name) has been invalidated.",
                     advice: "Drop the slot, create it again, and resynchronize its consumer."))
         }
-        if let setting = row?["unsafe_setting"] {
-            health.problems.append(
-                ClusterProblem(
-                    .unsafeSetting, on: name, message: "\(setting) on \(name), which puts the data at risk.",
-                    advice: "Reset it, unless that is intended."))
-        }
-        if let restriction = try await connection.query(Self.restrictionQuery, by: deadline).first?[0] {
-            health.problems.append(
-                ClusterProblem(
-                    .clientsRejected, on: name, message: restriction,
-                    advice: "If that is not intended, change it with ALTER DATABASE."))
-        }
-        if let blocker = try await connection.query(Self.blockerQuery, by: deadline).first {
-            let pid = blocker.int("pid") ?? 0
-            let activity = blocker.bool("is_idle") ? "is idle in a transaction" : "is running a statement"
-            let holder = pid == 0 ? "a prepared transaction" : "session \(pid), which \(activity)"
-            health.problems.append(
-                ClusterProblem(
-                    .sessionsBlocked, on: name, message: "Sessions on \(name) are waiting for a lock of \(holder).",
-                    advice: pid == 0
-                        ? "Find it in pg_prepared_xacts, and commit it or roll it back."
-                        : "To release the lock, end that transaction, for example with pg_terminate_backend(\(pid))."))
-        }
-        health.problems += try await stallProblems()
+        health.problems += [restrictionProblem(in: row), lockProblem(in: row)].compactMap(\.self)
+        health.problems += try await stallProblems(since: rows)
+        return checksumProblem(in: row)
     }
+
+    private static let stateQuery = PreparedStatement(
+        "patroni_health",
+        """
+        SELECT current_setting('synchronous_commit') AS level,
+         current_setting('log_destination') ~* 'stderr|csvlog|jsonlog'
+          AND current_setting('log_min_messages') NOT IN ('log', 'fatal', 'panic') AS logs_errors,
+         EXISTS (\(StreamedArchive.clientsQuery)) AS has_archiver, (\(lostSlotsQuery)) AS lost_slots,
+         (\(restrictionQuery)) AS restriction, archive.*, blocker.*, checksums.*, wraparound.*, lag.*
+        FROM (\(archiveQuery)) AS archive LEFT JOIN (\(blockerQuery)) AS blocker ON true
+         LEFT JOIN (\(checksumQuery)) AS checksums ON true LEFT JOIN (\(WraparoundCheck.query)) AS wraparound ON true
+         LEFT JOIN (\(lagQuery)) AS lag ON true
+        """)
+
+    // MARK: Archiving
+
+    private static let archiveQuery = """
+        SELECT (SELECT last_failed_time > coalesce(last_archived_time, '-infinity') FROM pg_stat_archiver) AS is_failing,
+         count(*) AS pending, min(modification) < now() - interval '5 min' AS is_overdue,
+         extract(epoch FROM now() - greatest(min(modification), pg_postmaster_start_time(),
+          (SELECT last_archived_time FROM pg_stat_archiver)))::bigint AS idle_seconds
+        FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready' AND (current_setting('archive_mode') = 'always'
+         OR current_setting('archive_mode') = 'on' AND NOT pg_is_in_recovery())
+        """
 
     private func archivingProblem(in row: SQLRow) -> ClusterProblem? {
         guard let pending = row.int("pending"), pending > 0 else { return nil }
@@ -85,22 +84,66 @@ struct ServerChecks: Sendable {
     }
 
     /// This includes the slots that the agent does not manage.
-    private static let lostSlotsQuery =
-        "SELECT slot_name FROM pg_replication_slots WHERE wal_status = 'lost' ORDER BY 1 LIMIT 10"
-
-    /// The test write uses only one database, so it does not detect these settings.
-    private static let restrictionQuery = """
-        SELECT format('Database "%s" %s.', datname, CASE WHEN NOT datallowconn THEN 'has ALLOW_CONNECTIONS false'
-         WHEN datconnlimit = 0 THEN 'has CONNECTION LIMIT 0' ELSE 'has default_transaction_read_only = on' END)
-        FROM pg_database AS d WHERE NOT datistemplate AND NOT pg_is_in_recovery() AND (NOT datallowconn OR datconnlimit = 0
-         OR EXISTS (SELECT FROM pg_db_role_setting, unnest(setconfig) AS entry WHERE setdatabase = d.oid AND setrole = 0
-          AND entry ~* '^default_transaction_read_only=(on|[ty1])')) ORDER BY datname LIMIT 1
+    private static let lostSlotsQuery = """
+        SELECT string_agg(slot_name, ',' ORDER BY slot_name)
+        FROM (SELECT slot_name FROM pg_replication_slots WHERE wal_status = 'lost' ORDER BY 1 LIMIT 10) AS lost
         """
+
+    // MARK: Corruption
+
+    /// The counter is cumulative, so only the failures of the last day are evidence of a page that is still corrupt.
+    private static let checksumQuery = """
+        SELECT datname AS corrupt_database, checksum_failures,
+         extract(epoch FROM now() - checksum_last_failure)::bigint AS failure_seconds
+        FROM pg_stat_database WHERE checksum_last_failure > now() - interval '1 day' ORDER BY checksum_last_failure DESC LIMIT 1
+        """
+    static let corruptionAdvice =
+        "A data page is corrupt. Check the storage, switch over if this is the primary, and reinitialize this member."
+
+    private func checksumProblem(in row: SQLRow) -> ClusterProblem? {
+        guard let count = row.int("checksum_failures"), let seconds = row.int("failure_seconds") else { return nil }
+        let place = row["corrupt_database"].map { "database \"\($0)\"" } ?? "the shared catalogs"
+        return ClusterProblem(
+            .serverError, on: name, about: LogErrorMonitor.corruptionSubject,
+            message: """
+                PostgreSQL on \(name) has counted checksum failures in \(place) (total: \(count), last: \
+                \(Duration.seconds(seconds).roundedDescription) ago).
+                """, advice: Self.corruptionAdvice)
+    }
+
+    // MARK: Clients
+
+    /// The test write uses only one database and a superuser, so it does not detect these settings. A limit of 0 for a
+    /// role is a common way to lock it.
+    private static let restrictionQuery = """
+        WITH sessions AS (SELECT datid, usesysid FROM pg_stat_get_activity(NULL) WHERE backend_type = 'client backend')
+        SELECT text FROM (
+         SELECT format('Database "%s" %s.', datname, CASE WHEN NOT datallowconn THEN 'has ALLOW_CONNECTIONS false'
+          WHEN datconnlimit = 0 THEN 'has CONNECTION LIMIT 0' WHEN is_full THEN 'has reached its CONNECTION LIMIT'
+          ELSE 'has default_transaction_read_only = on' END) AS text
+         FROM pg_database AS d, LATERAL (SELECT datconnlimit >= 0
+          AND datconnlimit <= (SELECT count(*) FROM sessions WHERE datid = d.oid) AS is_full) AS usage
+         WHERE NOT datistemplate AND (NOT datallowconn OR is_full OR EXISTS (SELECT FROM pg_db_role_setting,
+          unnest(setconfig) AS entry WHERE setdatabase = d.oid AND setrole = 0
+           AND entry ~* '^default_transaction_read_only=(on|[ty1])'))
+         UNION ALL SELECT format('Role "%s" has reached its CONNECTION LIMIT.', rolname) FROM pg_roles AS r
+         WHERE rolconnlimit > 0 AND NOT rolsuper AND rolconnlimit <= (SELECT count(*) FROM sessions WHERE usesysid = r.oid)
+        ) AS restrictions WHERE NOT pg_is_in_recovery() ORDER BY text LIMIT 1
+        """
+
+    private func restrictionProblem(in row: SQLRow) -> ClusterProblem? {
+        row["restriction"].map {
+            ClusterProblem(
+                .clientsRejected, on: name, message: $0,
+                advice: "If that is not intended, change it with ALTER DATABASE or ALTER ROLE.")
+        }
+    }
 
     /// Selects a holder of a lock that is not working, or that blocks a whole table. `pg_blocking_pids` is expensive, and
     /// returns 0 for a prepared transaction.
     private static let blockerQuery = """
-        SELECT blocker.pid, holder.state LIKE 'idle in%' AS is_idle
+        SELECT blocker.pid AS blocker_pid, holder.state LIKE 'idle in%' AS is_idle, holder.usename AS blocker_user,
+         extract(epoch FROM now() - holder.xact_start)::bigint AS blocker_seconds
         FROM (SELECT pid, wait_event FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND backend_type = 'client backend'
           AND wait_event <> 'advisory' AND query_start < now() - interval '5 s' ORDER BY query_start LIMIT 3) AS waiter,
          unnest(pg_blocking_pids(waiter.pid)) AS blocker (pid) LEFT JOIN pg_stat_activity AS holder ON holder.pid = blocker.pid
@@ -110,36 +153,25 @@ struct ServerChecks: Sendable {
         ORDER BY is_idle DESC LIMIT 1
         """
 
-    /// `pg_file_settings` has the same error for an invalid value as for a change that requires a restart. The error
-    /// about the removal of such a parameter has the name only in its text.
-    private static let settingsQuery = """
-        SELECT current_setting('synchronous_commit') AS level,
-         (SELECT name || ' is ' || setting FROM pg_settings WHERE (name, setting) IN (('fsync', 'off'), ('full_page_writes', 'off'),
-          ('autovacuum', 'off'), ('zero_damaged_pages', 'on'), ('ignore_checksum_failure', 'on')) LIMIT 1) AS unsafe_setting,
-         (SELECT concat(f.error, ' (', f.name || ' in ', f.sourcefile, ', line ' || f.sourceline, ')')
-          FROM pg_file_settings AS f WHERE f.error IS NOT NULL AND NOT EXISTS (SELECT FROM pg_settings AS s WHERE s.pending_restart
-           AND (lower(s.name) = lower(f.name) OR f.sourcefile IS NULL AND strpos(f.error, s.name) > 0)) LIMIT 1) AS file_error,
-         (SELECT format('the library "%s" in shared_preload_libraries is not installed', library)
-          FROM (SELECT setting FROM pg_file_settings WHERE lower(name) = 'shared_preload_libraries' ORDER BY seqno DESC LIMIT 1) AS f,
-           regexp_split_to_table(f.setting, '[\\s,"]+') AS library, pg_config AS c
-          WHERE library ~ '^\\w+$' AND c.name = 'PKGLIBDIR' AND current_setting('dynamic_library_path') = '$libdir'
-           AND f.setting NOT LIKE '%/%' AND (pg_stat_file(c.setting || '/' || library || '.so', true)).size IS NULL
-          LIMIT 1) AS library_error,
-         (SELECT concat('line ', line_number, ' of pg_hba.conf is invalid') FROM pg_hba_file_rules
-          WHERE error NOT LIKE '%cannot match%' LIMIT 1) AS hba_error,
-         (SELECT last_failed_time > coalesce(last_archived_time, '-infinity') FROM pg_stat_archiver) AS is_failing,
-         count(*) AS pending, min(modification) < now() - interval '5 min' AS is_overdue,
-         extract(epoch FROM now() - greatest(min(modification), pg_postmaster_start_time(),
-          (SELECT last_archived_time FROM pg_stat_archiver)))::bigint AS idle_seconds
-        FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready' AND (current_setting('archive_mode') = 'always'
-         OR current_setting('archive_mode') = 'on' AND NOT pg_is_in_recovery())
-        """
+    private func lockProblem(in row: SQLRow) -> ClusterProblem? {
+        guard let pid = row.int("blocker_pid") else { return nil }
+        let activity = row.bool("is_idle") ? "is idle in a transaction" : "is running a statement"
+        let origin = TransactionOrigin(user: row["blocker_user"], seconds: row.int("blocker_seconds"))
+        let holder = pid == 0 ? "a prepared transaction" : "session \(pid) \(origin), which \(activity)"
+        return ClusterProblem(
+            .sessionsBlocked, on: name, message: "Sessions on \(name) are waiting for a lock of \(holder).",
+            advice: pid == 0
+                ? TransactionOrigin.preparedTransactionAdvice
+                : "To release the lock, end that transaction, for example with pg_terminate_backend(\(pid)).")
+    }
+
+    // MARK: Stalls
 
     /// Returns the position of each consumer of WAL that is behind: the standbys by name, and the local replay without
     /// a name.
-    private func laggingPositions() async throws(SQLError) -> [MemberName?: (at: LSN, isBlocked: Bool)] {
+    private func laggingPositions(in rows: [SQLRow]) -> [MemberName?: (at: LSN, isBlocked: Bool)] {
         var positions: [MemberName?: (at: LSN, isBlocked: Bool)] = [:]
-        for row in try await connection.query(Self.lagQuery, by: deadline) {
+        for row in rows {
             guard let position = row.lsn("position"), let target = row.lsn("target") else { continue }
             if let client = row["name"] {
                 guard let member = members.first(where: { $0.matches(MemberName(client)) }) else { continue }
@@ -163,12 +195,16 @@ struct ServerChecks: Sendable {
         ) AS consumers WHERE position < target OR is_blocked
         """
 
-    private func stallProblems() async throws(SQLError) -> [ClusterProblem] {
-        var stalled = try await laggingPositions()
+    private func stallProblems(since rows: [SQLRow]) async throws(SQLError) -> [ClusterProblem] {
+        var stalled = laggingPositions(in: rows)
         let end = time.now + Self.stallDuration
+        var pause = Duration.milliseconds(50)
         while !stalled.isEmpty, time.now < end {
-            await time.sleep(until: time.now + .milliseconds(50))
-            stalled = try await laggingPositions().filter { stalled[$0.key]?.at == $0.value.at }
+            await time.sleep(until: min(end, time.now + pause))
+            pause *= 4
+            stalled = laggingPositions(in: try await connection.query(Self.lagQuery, by: deadline)).filter {
+                stalled[$0.key]?.at == $0.value.at
+            }
         }
         return stalled.sorted { $0.key ?? name < $1.key ?? name }.map { standby, state in
             if let standby {

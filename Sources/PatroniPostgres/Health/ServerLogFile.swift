@@ -25,6 +25,8 @@ package struct ServerLogFile: Sendable {
         return ServerLogFile(format: words[0], path: dataDirectory.pushing(FilePath(words[1])), isOfCollector: true)
     }
 
+    var isRegularFile: Bool { (try? FileReading.kind(path)) == .file }
+
     /// Zero if the log is not a regular file.
     var size: Int {
         var info = stat()
@@ -51,7 +53,7 @@ package struct ServerLogFile: Sendable {
     }
 
     private func lastLines(bytes: Int) -> [String]? {
-        guard (try? FileReading.kind(path)) == .file, let end = try? FileReading.tail(of: path, atMost: bytes)
+        guard isRegularFile, let end = try? FileReading.tail(of: path, atMost: bytes)
         else { return nil }
         return end.split(separator: UInt8(ascii: "\n")).map { String(decoding: $0, as: UTF8.self) }
     }

@@ -28,11 +28,10 @@ enum StreamedArchive {
         ORDER BY name
         """
 
-    /// Returns a problem if an archiver streams from this server, and timeline IDs have been skipped.
+    /// Returns a problem if timeline IDs have been skipped. Call it only if ``clientsQuery`` has found an archiver.
     static func timelineGap(on member: MemberName, _ connection: SQLConnection, by deadline: Moment)
         async throws(SQLError) -> ClusterProblem?
     {
-        guard try await !connection.query(clientsQuery, by: deadline).isEmpty else { return nil }
         let missing = try await connection.query(placeholdersQuery, by: deadline).compactMap { row in
             row["name"].flatMap { UInt32($0.prefix(8), radix: 16) }.flatMap {
                 $0 > row.int("confirmed") ?? 0 ? $0 : nil

@@ -22,18 +22,22 @@ final class VolumeMonitor {
         }
     }
 
+    private let connections: ServerConnections
     private let time: any TimeSource
     private var histories: [FilePath: VolumeHistory] = [:]
 
-    init(time: any TimeSource) { self.time = time }
+    init(_ connections: ServerConnections, time: any TimeSource) { (self.connections, self.time) = (connections, time) }
 
     /// Records the current usage. PostgreSQL is queried only if the usage has changed noticeably.
-    func sample(_ settings: PostgresSettings, isServerRunning: Bool) async {
+    func sample(isServerRunning: Bool) async {
+        let settings = connections.settings
         let volumes = await offPool { Self.volumes(of: ServerFiles(settings)) }
         let now = time.now
         var consumers: [SpaceConsumer: Int64] = [:]
-        if isServerRunning, volumes.contains(where: { histories[$0.path]?.hasChanged(to: $0.usage) == true }) {
-            consumers = await measureConsumers(settings, by: now + .seconds(60))
+        let changed = volumes.filter(hasChanged)
+        if isServerRunning, !changed.isEmpty {
+            let includesTables = changed.contains { $0.usage.percentage >= 50 }
+            consumers = await measureConsumers(includingTables: includesTables, by: now + .seconds(60))
         }
         for volume in volumes {
             histories[volume.path, default: VolumeHistory()]
@@ -41,28 +45,35 @@ final class VolumeMonitor {
         }
     }
 
-    func reports(_ settings: PostgresSettings, isServerRunning: Bool) async -> [VolumeReport] {
+    func reports(isServerRunning: Bool) async -> [VolumeReport] {
+        let settings = connections.settings
         let volumes = await offPool { Self.volumes(of: ServerFiles(settings)) }
-        let isCauseNeeded =
-            isServerRunning && volumes.contains { $0.usage.percentage >= VolumeReport.warningPercentage }
-        let consumers = isCauseNeeded ? await measureConsumers(settings, by: time.now + .seconds(1)) : [:]
+        let filling = volumes.filter { isServerRunning && $0.usage.percentage >= VolumeReport.warningPercentage }
+        let consumers =
+            filling.isEmpty
+            ? [:]
+            : await measureConsumers(includingTables: filling.contains(where: hasChanged), by: time.now + .seconds(1))
         return volumes.map { volume in
             (histories[volume.path] ?? VolumeHistory())
                 .report(on: volume.path.string, volume.usage, consumers: volume.share(of: consumers), at: time.now)
         }
     }
 
-    /// Returns the sizes that could be measured before the deadline.
-    private func measureConsumers(_ settings: PostgresSettings, by deadline: Moment) async -> [SpaceConsumer: Int64] {
-        let local = settings.localConnection(.restAPI, statementTimeout: false)
-        guard let connection = try? await SQLConnection.open(local, by: deadline, time: time) else { return [:] }
+    private func hasChanged(_ volume: Volume) -> Bool { histories[volume.path]?.hasChanged(to: volume.usage) == true }
+
+    /// Returns the sizes that could be measured before the deadline. For the tables, PostgreSQL has to stat every file.
+    private func measureConsumers(includingTables: Bool, by deadline: Moment) async -> [SpaceConsumer: Int64] {
         var sizes: [SpaceConsumer: Int64] = [:]
-        if let row = try? await connection.query(Self.retentionQuery, by: deadline).first {
+        if let row = try? await connections.diagnosticsInspector.query(Self.retentionQuery, by: deadline).first {
             if let slot = row["slot_name"] { sizes[.slot(slot)] = row.int("retained") }
             (sizes[.archive], sizes[.temporaryFiles]) = (row.int("unarchived"), row.int("temporary"))
         }
-        sizes[.tables] = try? await connection.query(DatabaseSizeCache.sizeQuery, by: deadline).first?.int("size")
-        await connection.close()
+        guard includingTables else { return sizes }
+        let local = connections.settings.localConnection(.restAPI, statementTimeout: false)
+        sizes[.tables] = try? await SQLConnection.queryOnce(
+            local, DatabaseSizeCache.sizeQuery, by: deadline, time: time
+        )
+        .first?.int("size")
         return sizes
     }
 

@@ -7,10 +7,12 @@ import PatroniSupport
 
 /// Runs queries on a persistent connection to the local server. It reconnects automatically, and keeps the connection
 /// after errors that leave it usable.
-actor ServerInspector {
+package actor ServerInspector {
     private let purpose: ConnectionPurpose
+    private let hasStatementTimeout: Bool
     private let time: any TimeSource
     private var settings: PostgresSettings
+    private var loginState: String?
     private var connection: SQLConnection?
     private let login: BackgroundLogin
     private var standbyTimeline: StandbyTimeline?
@@ -31,6 +33,12 @@ actor ServerInspector {
     /// SQL that sets a lock timeout shorter than the status query's deadline, so that a locked catalog causes an error
     /// instead of a hang.
     private static let setLockTimeoutSQL = "SET lock_timeout = 1000"
+    /// Keeps the polling out of the statement log. The agent changes the database only in other sessions.
+    private static let disableStatementLogSQL = """
+        SELECT set_config(name, value, false) FROM (VALUES ('log_statement', 'none'), ('log_duration', 'off'),
+         ('log_min_duration_statement', '-1'), ('log_min_duration_sample', '-1'), ('log_transaction_sample_rate', '0'))
+         AS settings (name, value) WHERE current_setting('is_superuser') = 'on'
+        """
 
     private struct StandbyTimeline {
         var timeline: Timeline
@@ -41,16 +49,26 @@ actor ServerInspector {
         var postmasterStart: WallTime?
     }
 
-    init(_ settings: PostgresSettings, _ purpose: ConnectionPurpose, time: any TimeSource = SystemClock()) {
+    init(
+        _ settings: PostgresSettings, _ purpose: ConnectionPurpose, hasStatementTimeout: Bool = true,
+        time: any TimeSource = SystemClock()
+    ) {
+        self.hasStatementTimeout = hasStatementTimeout
         self.settings = settings
         self.purpose = purpose
         self.time = time
-        login = BackgroundLogin(sessionSetupSQL: Self.setLockTimeoutSQL, time: time)
+        login = BackgroundLogin(
+            sessionSetupSQL: "\(Self.setLockTimeoutSQL); \(Self.disableStatementLogSQL)", time: time)
+    }
+
+    /// Creates a session for periodic queries that can take long.
+    package static func forSlowQueries(_ settings: PostgresSettings) -> ServerInspector {
+        ServerInspector(settings, .patroni, hasStatementTimeout: false)
     }
 
     /// Applies new settings to future connections. The current connection is closed if its connection string has
     /// changed.
-    func update(_ settings: PostgresSettings) {
+    package func update(_ settings: PostgresSettings) {
         if settings.localConnection(purpose) != self.settings.localConnection(purpose) { connection = nil }
         self.settings = settings
     }
@@ -59,6 +77,13 @@ actor ServerInspector {
     func close() async {
         connection = nil
         await login.cancel()
+    }
+
+    /// Closes the connection unless the previous call had the same `loginState`, and returns whether it did.
+    func closeIfChanged(loginState: String?) -> Bool {
+        if exchange(&self.loginState, with: loginState) == loginState { return false }
+        connection = nil
+        return true
     }
 
     // MARK: Status
@@ -156,7 +181,7 @@ actor ServerInspector {
     // MARK: Other queries on this connection
 
     /// Runs a statement on the persistent connection.
-    func query(
+    package func query(
         _ sql: String, _ parameters: [String?] = [], by deadline: Moment
     ) async throws(SQLError) -> [SQLRow] {
         try await withConnection(by: deadline) { connection throws(SQLError) in
@@ -173,18 +198,28 @@ actor ServerInspector {
         }
     }
 
-    private func withConnection(
-        by deadline: Moment, _ body: (SQLConnection) async throws(SQLError) -> [SQLRow]
-    ) async throws(SQLError) -> [SQLRow] {
+    /// Runs `body` on the persistent connection. It runs again on a new connection if that one has been closed.
+    private func withConnection<Value: Sendable>(
+        by deadline: Moment, _ body: @Sendable (SQLConnection) async throws(SQLError) -> Value
+    ) async throws(SQLError) -> Value {
         // A connection from before a server restart throws `alreadyClosed` and is replaced.
         if let connection {
             do throws(SQLError) { return try await body(connection) } catch {
                 if error != .alreadyClosed { throw error }
             }
         }
-        let opened = try await login.connect(settings.localConnection(purpose), by: deadline)
+        let opened = try await login.connect(
+            settings.localConnection(purpose, statementTimeout: hasStatementTimeout), by: deadline)
         connection = opened
         return try await body(opened)
+    }
+
+    /// Returns the persistent connection, and opens it first if necessary.
+    func openConnection(by deadline: Moment) async throws(SQLError) -> SQLConnection {
+        try await withConnection(by: deadline) { connection throws(SQLError) in
+            guard await connection.isOpen else { throw .alreadyClosed }
+            return connection
+        }
     }
 
     // MARK: Replica timeline

@@ -32,7 +32,7 @@ final class ServerMonitor {
     private let rebuildProgress: RebuildTracker
     private let backupReplay: BackupReplay
     private let liveness: LivenessMonitor
-    private let dataSize: DatabaseSizeCache
+    private let writes: WriteMonitor
     private let snapshotWait: SnapshotWaitProbe
     private let health: HealthInspector
     private let source: SourceMonitor
@@ -69,8 +69,8 @@ final class ServerMonitor {
         rebuildProgress = base.rebuildProgress
         backupReplay = base.backupReplay
         changeEvents = base.cycleTriggerStream
-        liveness = LivenessMonitor(time: base.time)
-        dataSize = DatabaseSizeCache(time: base.time)
+        liveness = base.liveness
+        writes = WriteMonitor(base)
         snapshotWait = base.snapshotWait
         health = HealthInspector(base, restarts: restarts)
         source = SourceMonitor(base, apiReader: apiReader)
@@ -85,8 +85,10 @@ final class ServerMonitor {
         // A server that might be running is never reported as stopped.
         var response =
             if let error = tracker.postmasterLookupError { ServerStatus.unresponsive(error) } else {
-                await connections.statusInspector.status(
-                    of: tracker.postmaster, leaderTimeline: leaderTimeline, by: deadline)
+                await liveness.observingIfSlow(tracker.postmaster) {
+                    [inspector = connections.statusInspector, postmaster = tracker.postmaster] in
+                    await inspector.status(of: postmaster, leaderTimeline: leaderTimeline, by: deadline)
+                }
             }
         // A timeout does not prove that the data is lost, and a stopped leader without data would release the lock.
         if response == .stopped, case .inaccessible(let reason) = directory, time.now >= deadline {
@@ -108,8 +110,8 @@ final class ServerMonitor {
         }
         archiver.archiveHistoryFilesIfNeeded(for: status.running)
         rebuilder.fetchMissingWALIfNeeded(for: status)
-        health.record(status)
-        source.record(status)
+        health.record(status, reloadedAt: await connections.statusInspector.lastReloadTime)
+        source.record(status, directory: directory)
         var observation = ServerObservation(
             directory: directory, status: status, slotLSNs: slots.slotLSNs,
             logicalSlotsToCopy: slots.logicalSlotsToCopy,
@@ -241,9 +243,9 @@ final class ServerMonitor {
         await liveness.record(await connections.statusInspector.statusFailure, of: postmaster)
     }
 
-    func checkHealth(members: [MemberName]) async -> MemberHealth {
-        async let report = source.recentReport()
-        var result = await health.check(members: members)
+    func checkHealth(members: [MemberName], _ freshness: Freshness) async -> MemberHealth {
+        async let report = source.report(freshness)
+        var result = await health.check(members: members, freshness)
         result.source = await report
         return result
     }
@@ -251,11 +253,7 @@ final class ServerMonitor {
     func checkSource() async -> SourceReport? { await source.check() }
 
     func probeWrite(_ kind: WriteProbeKind, by deadline: Moment) async -> WriteReport? {
-        guard tracker.isRunning,
-            var report = await WriteProbe(settings: connections.settings, time: time).run(kind, by: deadline)
-        else { return nil }
-        if report.outcome == .written { report.baseBackupSize = await dataSize.currentSize(connections.settings) }
-        return report
+        await writes.probe(kind, by: deadline)
     }
 
     /// Returns whether the member's PostgreSQL server responds. A server that is starting or rejects the credentials

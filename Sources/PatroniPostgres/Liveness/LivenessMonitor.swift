@@ -4,6 +4,7 @@
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
+import Synchronization
 import SystemPackage
 
 actor LivenessMonitor {
@@ -32,6 +33,26 @@ actor LivenessMonitor {
     init(time: any TimeSource) { self.time = time }
 
     func reset() { outage = nil }
+
+    /// Runs `query`, and starts to observe the server's activity if the response is late. The caller must then call
+    /// ``reset()`` or ``record(_:of:)``, depending on the result.
+    nonisolated func observingIfSlow<Value: Sendable>(
+        _ postmaster: Postmaster?, _ query: @Sendable () async -> Value
+    ) async -> Value {
+        guard let postmaster else { return await query() }
+        let observation = Mutex<Task<Void, Never>?>(nil)
+        let alarm = time.alarm(at: time.now + PrimaryLiveness.observationDelay) {
+            observation.withLock { $0 = Task { await self.beginObserving(postmaster) } }
+        }
+        let value = await query()
+        alarm.cancel()
+        await observation.withLock { $0 }?.value
+        return value
+    }
+
+    private func beginObserving(_ postmaster: Postmaster) {
+        if outage?.postmaster.pid != postmaster.pid { record(.noResponse, of: postmaster) }
+    }
 
     /// Records a failed status query and starts an activity sample. The sample is taken in the background, because the
     /// failed query has already used up the caller's time.

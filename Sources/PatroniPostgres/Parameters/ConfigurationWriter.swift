@@ -211,7 +211,6 @@ package final class ConfigurationWriter {
     private func writeFiles(_ configuration: DesiredConfiguration, _ server: LocalServer) async throws(JobFailure) {
         var desired = configuration
         let initialRecoveryRevision = recoveryRevision
-        if !instance.cluster.isStandbyCluster { desired.recovery?.isStandbyLeader = false }
         // Keep the existing recovery settings if a recovery target is pending, so that a point-in-time recovery that an
         // operator started manually can finish.
         if !isBootstrapping, await pendingRecoveryTarget(server) != nil { desired.keepsExistingRecoverySettings = true }

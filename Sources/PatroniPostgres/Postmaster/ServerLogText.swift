@@ -28,21 +28,26 @@ struct ServerLogText: Sendable, Hashable {
             guard severity == "ERROR" || isFatal else { return false }
             let isAboutDataFile =
                 text.hasPrefix("could not ") && ["\"base/", "\"global/", "\"pg_tblspc/"].contains { text.contains($0) }
-            return isAboutDataFile || Self.systemErrorPrefixes.contains { text.hasPrefix($0) }
+            // The SQLSTATEs are io_error, disk_full and out_of_memory.
+            return isAboutDataFile || isCorruption || ["58030", "53100", "53200"].contains(sqlState)
+                || Self.systemErrorPrefixes.contains { text.hasPrefix($0) }
         }
 
-        /// The reason why a client could not log in or lacked a privilege, or nil for any other message. Health checks
-        /// often connect as a role that does not exist, and such a name can be a mistyped password.
-        var clientRejection: String? {
-            let isDenied = severity == "ERROR" && text.hasPrefix("permission denied for")
-            guard isDenied || isFatal && Self.rejectionPrefixes.contains(where: { text.hasPrefix($0) }) else {
-                return nil
-            }
-            if text.hasPrefix("role \""), text.hasSuffix("does not exist") { return nil }
-            // Only the details show that the role exists.
-            guard text.hasPrefix("password authentication failed"), !details.isEmpty else {
-                return allowedText ?? ServerLogText.omittedText
-            }
+        /// The SQLSTATEs are data_corrupted and index_corrupted.
+        var isCorruption: Bool { text.hasPrefix("invalid page in block") || ["XX001", "XX002"].contains(sqlState) }
+
+        /// Whether a client could not log in. Health checks often connect as a role that does not exist.
+        var isLoginRejection: Bool {
+            // The SQLSTATEs are invalid_password and too_many_connections.
+            if isFatal, ["28P01", "53300"].contains(sqlState) { return true }
+            return isFatal && Self.rejectionPrefixes.contains { text.hasPrefix($0) }
+                && !(text.hasPrefix("role \"") && text.hasSuffix("does not exist"))
+        }
+
+        /// Describes a failed password authentication. The role is named only if the details show that it exists,
+        /// because the name can otherwise be a mistyped password.
+        var passwordFailure: String? {
+            guard text.hasPrefix("password authentication failed"), !details.isEmpty else { return nil }
             if details.contains(where: { $0.contains("has an expired password") }) {
                 return "\(text): the password has expired"
             }
@@ -54,28 +59,13 @@ struct ServerLogText: Sendable, Hashable {
             "no pg_hba.conf entry for host", "pg_hba.conf rejects connection", "password authentication failed",
             "LDAP authentication failed", "certificate authentication failed", "role \"", "database \"",
             "permission denied for", "sorry, too many clients", "remaining connection slots",
-        ]
-
-        /// Whether a statement has failed because of a limit or a missing object.
-        var isStatementFailure: Bool {
-            severity == "ERROR"
-                && (Self.statementFailurePrefixes.contains { text.hasPrefix($0) }
-                    || text.hasSuffix(" does not exist")
-                        && ["relation ", "column ", "schema "].contains { text.hasPrefix($0) })
-        }
-
-        private static let statementFailurePrefixes = [
-            "nextval: reached", "canceling statement due to statement timeout",
-            "canceling statement due to lock timeout",
-            "canceling statement due to conflict", "temporary file size exceeds", "integer out of range",
-            "deadlock detected",
-            "could not access file \"$libdir",
+            "too many connections for",
         ]
 
         var isReadOnlyError: Bool { severity == "ERROR" && text.hasSuffix("in a read-only transaction") }
 
         private static let systemErrorPrefixes = [
-            "invalid page in block", "out of memory", "out of shared memory", "too many connections for",
+            "out of memory", "out of shared memory",
             "could not access status of transaction", "missing chunk number", "could not resize shared memory",
             "database is not accepting commands", "could not load library",
         ]

@@ -13,8 +13,8 @@ import PatroniSupport
 @PostgresActor
 final class SourceMonitor {
     private static let timeout = Duration.seconds(3)
-    /// How long the health checks reuse a report.
-    private static let lifetime = Duration.seconds(5)
+    /// How long periodic readers reuse a report while the source is streaming. Each check opens a connection to the source.
+    private static let lifetimeWhileStreaming = Duration.seconds(30)
 
     private let base: BaseComponents
     private let apiReader: APIStatusReader
@@ -23,6 +23,9 @@ final class SourceMonitor {
     /// The best host of the previous survey.
     private var previousBest: SourceSurvey.Host?
     private var wasStandbyLeader = false
+    private var isStreaming = false
+    /// The last identifier that the HA loop has read. A slow disk must not prevent the check.
+    private var systemIdentifier: SystemIdentifier?
 
     init(_ base: BaseComponents, apiReader: APIStatusReader) { (self.base, self.apiReader) = (base, apiReader) }
 
@@ -32,12 +35,10 @@ final class SourceMonitor {
     }
 
     /// Checks the source in the background, unless the server is streaming from the host that it should prefer.
-    func record(_ status: ServerStatus) {
-        if exchange(&wasStandbyLeader, with: source != nil), !base.instance.cluster.isStandbyCluster {
-            logPromotion()
-            // The promotion can be delayed, and the other site must not take this cluster for demoted in the meantime.
-            Task { await base.writer.writeAndReload() }
-        }
+    func record(_ status: ServerStatus, directory: DataDirectoryState) {
+        if case .initialized(let control) = directory { systemIdentifier = control.systemIdentifier }
+        isStreaming = status.running?.isStreaming == true
+        if exchange(&wasStandbyLeader, with: source != nil), !base.instance.cluster.isStandbyCluster { logPromotion() }
         guard source != nil, status != .stopped else {
             (last, previousBest) = (nil, nil)
             return base.writer.select(nil)
@@ -47,16 +48,18 @@ final class SourceMonitor {
         refresh(ifOlderThan: base.instance.cluster.loopWait / 2)
     }
 
-    /// Returns a report of the last few seconds, or nil if there is none within the time of the other health checks.
-    func recentReport() async -> SourceReport? {
+    /// Returns nil if there is no report within the time of the other health checks.
+    func report(_ freshness: Freshness) async -> SourceReport? {
         guard source != nil else { return nil }
-        refresh(ifOlderThan: Self.lifetime)
+        let isSteady = freshness == .periodic && isStreaming && last?.report?.state == .writable
+        let lifetime = isSteady ? Self.lifetimeWhileStreaming : freshness.lifetime
+        refresh(ifOlderThan: lifetime)
         _ = await backgroundCheck?.value(by: time.now + .milliseconds(1700), time: time)
-        return currentReport
+        return report(newerThan: lifetime + base.instance.cluster.loopWait)
     }
 
-    private var currentReport: SourceReport? {
-        last.flatMap { time.now - $0.at < base.instance.cluster.loopWait + Self.lifetime ? $0.report : nil }
+    private func report(newerThan age: Duration) -> SourceReport? {
+        last.flatMap { time.now - $0.at < age ? $0.report : nil }
     }
 
     private func refresh(ifOlderThan age: Duration) {
@@ -69,6 +72,7 @@ final class SourceMonitor {
     }
 
     private func logPromotion() {
+        let currentReport = report(newerThan: base.instance.cluster.loopWait + Freshness.periodic.lifetime)
         if currentReport?.isPromotionLossless == true {
             return base.log.info("promoting the standby cluster, which has all WAL of its demoted source")
         }
@@ -103,8 +107,8 @@ final class SourceMonitor {
 
     private func compare(with source: StandbyClusterSource) async -> SourceReport? {
         let instance = base.instance
-        guard let control = try? await instance.controlDataReader.read(by: time.now + Self.timeout) else { return nil }
-        let survey = await survey(source, expecting: control.systemIdentifier)
+        guard let systemIdentifier else { return nil }
+        let survey = await survey(source, expecting: systemIdentifier)
         let deadline = time.now + Self.timeout
         guard
             let server = try? await base.connections.statusInspector.queryRunningServer(

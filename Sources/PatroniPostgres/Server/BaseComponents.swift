@@ -20,6 +20,7 @@ package struct BaseComponents {
     package let backupReplay: BackupReplay
     let scripts: ScriptRunner
     let snapshotWait: SnapshotWaitProbe
+    let liveness: LivenessMonitor
     /// Kills the server if the agent cannot stop it in time.
     let fencer: FencerGuard?
     let virtualIP: VirtualIPGuard?
@@ -49,6 +50,7 @@ package struct BaseComponents {
         backupReplay = BackupReplay(
             instance: instance, tracker: tracker, changes: cycleTrigger, time: time, log: logger)
         snapshotWait = SnapshotWaitProbe(instance: instance, time: time)
+        liveness = LivenessMonitor(time: time)
         writer = ConfigurationWriter(instance: instance, tracker: tracker, time: time, log: logger)
     }
 }

@@ -17,6 +17,8 @@ struct ShutdownSupervisor {
     /// expired. After this timeout, PostgreSQL is killed.
     static let latePrimaryShutdownTimeout: Duration = .seconds(1)
     private static let pollInterval: Duration = .milliseconds(250)
+    /// A failover waits for an immediate shutdown, which a frozen server ignores.
+    private static let immediatePollInterval: Duration = .milliseconds(50)
 
     private let instance: LocalInstance
     private let time: any TimeSource
@@ -82,7 +84,7 @@ struct ShutdownSupervisor {
         supervision.consumers = consumers?.mapValues(\.progress)
         var senderWarningDue: Moment? = consumers != nil ? time.now + StopSupervision.stallTimeout : nil
         while !Task.isCancelled, deadline.map({ time.now < $0 }) ?? true {
-            let next = time.now + Self.pollInterval
+            let next = time.now + (mode == .immediate ? Self.immediatePollInterval : Self.pollInterval)
             if await server.process.waitForExit(by: min(deadline ?? next, next), time: time) { return }
             let control = try? await instance.controlDataReader.read(by: time.now + .seconds(1))
             var snapshot = await server.observeShutdown(control?.state)

@@ -37,6 +37,10 @@ enum MessageAllowlist {
 
     private static let severities = ["LOG", "WARNING", "ERROR", "FATAL", "PANIC"]
 
+    /// The words for the severities from `ERROR` up, in all installed languages. The first use can block.
+    static let errorSeverities = Set(severities.suffix(3)).union(
+        translations.severities.filter { severities.suffix(3).contains($0.value) && !$0.key.isEmpty }.keys)
+
     /// Returns the English name of a severity, or nil for any other word. This call can block.
     static func severity(_ word: String) -> String? { severities.contains(word) ? word : translations.severities[word] }
 

@@ -1,6 +1,7 @@
 // Detects a logical consumer that had received WAL which a failover has lost.
 
 import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniHA
 import PatroniPlatform
 import PatroniSupport
@@ -16,7 +17,7 @@ struct DivergedConsumerDetector: Sendable {
     /// The inconclusive results of the last pass, which are only logged.
     private(set) var warnings: [String] = []
     /// A problem remains until a pass finds its slot missing, or the server is a replica again.
-    private(set) var problemsBySlotName: [String: String] = [:]
+    private(set) var problemsBySlotName: [String: SlotProblem] = [:]
 
     /// The role and the awaited slots as last stored, or nil before the first pass. The LSNs alone cause no write, because
     /// they advance constantly on a replica.
@@ -62,10 +63,9 @@ struct DivergedConsumerDetector: Sendable {
             else { continue }
             let fact = "was resumed at \(start), after the promotion at \(fork)"
             if fork == forks.last {
-                next.problemsBySlotName[name] = """
-                    \(fact), so its consumer probably has commits that the failover has lost, and has skipped new ones. \
-                    Drop and re-create the slot, and then resynchronize the consumer
-                    """
+                next.problemsBySlotName[name] = SlotProblem(
+                    "\(fact), so its consumer probably has commits that the failover has lost, and has skipped new ones",
+                    remedy: "Drop and re-create the slot, and then resynchronize the consumer")
             } else {
                 // The consumer might have streamed from an intermediate primary, while this copy of the slot lagged.
                 next.warnings.append(

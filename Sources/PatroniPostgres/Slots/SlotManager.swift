@@ -3,6 +3,7 @@
 import Logging
 import PatroniClusterModel
 import PatroniConfiguration
+import PatroniDiagnostics
 import PatroniHA
 import PatroniPlatform
 import PatroniPorts
@@ -28,7 +29,7 @@ final class SlotManager {
     /// The logical slots that this replica has to copy from the primary.
     private(set) var logicalSlotsToCopy: [String] = []
     /// The reason why each desired slot is missing or unusable, keyed by slot name.
-    private(set) var problemsBySlotName: [String: String] = [:]
+    private(set) var problemsBySlotName: [String: SlotProblem] = [:]
     /// See ``ServerObservation/slotsWithoutPosition``.
     private(set) var slotsWithoutPosition: [String] = []
     /// See ``ServerDiagnosticConditions/failoverSlots``.
@@ -81,7 +82,7 @@ final class SlotManager {
                     // Until the DCS has a configuration, `ignore_slots` is unknown, so slots are kept as in maintenance mode.
                     isPaused: desired.settings.isPaused || desired.cluster.configuration == nil,
                     mayCleanHorizons: desired.mayDropSlotsHoldingBackVacuum, connection, by: deadline,
-                    worker: worker,
+                    pollingWith: connections.restAPIInspector, worker: worker,
                     spare: { await self.reviewUnmanagedSlots($0, plan, desired) },
                     updateHistory: { await self.updateHistory(with: $0, isPrimary: $1, plan, desired) })
             }
@@ -190,14 +191,16 @@ final class SlotManager {
             primary
             """
         var problems = consumers.problemsBySlotName
-        for slot in round.slotsMissingWAL { problems[slot] = stale }
+        for slot in round.slotsMissingWAL { problems[slot] = SlotProblem(stale) }
         let failures = round.failures + consumers.warnings + problems.map { "logical slot \"\($0.key)\" \($0.value)" }
         for failure in failures where !loggedFailures.contains(failure) {
             log.warning("replication slots: \(failure)")
         }
         loggedFailures = Set(failures)
-        problemsBySlotName = round.problemsBySlotName.mapValues(Redaction.redactText)
-        for slot in round.slotsToCopy { problemsBySlotName[slot] = "has not been copied from the primary yet" }
+        problemsBySlotName = round.problemsBySlotName
+        for slot in round.slotsToCopy {
+            problemsBySlotName[slot] = SlotProblem("has not been copied from the primary yet")
+        }
         problemsBySlotName.merge(problems) { $1 }
     }
 

@@ -1,6 +1,7 @@
 // Reconciles the server's replication slots with the desired slots (HA-278 to HA-282).
 
 import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniHA
 import PatroniSupport
 
@@ -10,7 +11,7 @@ struct SlotReconciliationResult: Sendable, Hashable {
     /// Error messages for the agent's log. The next pass retries the failed actions.
     var failures: [String] = []
     /// The reason why each desired slot is missing or unusable, keyed by slot name.
-    var problemsBySlotName: [String: String] = [:]
+    var problemsBySlotName: [String: SlotProblem] = [:]
     /// The names of the replica's logical slots whose required WAL is no longer in `pg_wal`. They can be repaired only
     /// by copying them from the primary again.
     var slotsMissingWAL: [String] = []
@@ -51,13 +52,17 @@ extension SlotReconciliationResult {
             if isPermanent, slot.isLost {
                 problemsBySlotName[slot.name] =
                     isPrimary
-                    ? "has been invalidated, so its consumer has missed changes. \(SlotReconciler.replacementAdvice)"
-                    : "has been invalidated. The agent copies it again if the primary has a valid slot"
+                    ? SlotProblem(
+                        "has been invalidated, so its consumer has missed changes",
+                        remedy: SlotReconciler.replacementAdvice)
+                    : SlotProblem(
+                        "has been invalidated", remedy: "The agent copies it again if the primary has a valid slot")
                 continue
             }
             slotLSNs[slot.name] = slot.kind == .physical ? slot.restartLSN : slot.confirmedLSN
             guard isPermanent, slot.confirmedLSN == nil else { continue }
-            problemsBySlotName[slot.name] = "is being created. Wait until the open transactions have ended"
+            problemsBySlotName[slot.name] = SlotProblem(
+                "is being created", remedy: "Wait until the open transactions have ended")
         }
     }
 
@@ -66,11 +71,12 @@ extension SlotReconciliationResult {
         slotsWithoutPosition = history.subtracting(slotLSNs.keys).sorted()
         for name in slotsWithoutPosition where !existing.contains(where: { $0.name == name }) {
             guard let slot = desired.logical[name] else { continue }
-            let problem = """
-                was not created again, because its consumer could skip commits. Run "SELECT \
-                pg_create_logical_replication_slot('\(name)', \(SQLQuoting.literal(slot.plugin)))" in database \
-                "\(slot.database)", adding any options that the slot had, and then resynchronize the consumer
-                """
+            let problem = SlotProblem(
+                "was not created again, because its consumer could skip commits",
+                remedy: """
+                    Run "SELECT pg_create_logical_replication_slot('\(name)', \(SQLQuoting.literal(slot.plugin)))" in \
+                    database "\(slot.database)", adding any options that the slot had, and then resynchronize the consumer
+                    """)
             problemsBySlotName[name] = problem
             failures.append("logical slot \"\(name)\" \(problem)")
         }
@@ -79,10 +85,12 @@ extension SlotReconciliationResult {
     fileprivate mutating func record(_ error: SQLError, of action: SlotAction) {
         failures.append("\(SlotReconciler.failureMessage(action)): \(error)")
         switch action {
-        case .createPhysical, .createLogical: problemsBySlotName[action.slotName] = "could not be created: \(error)"
+        case .createPhysical, .createLogical:
+            problemsBySlotName[action.slotName] = SlotProblem(Redaction.redactText("could not be created: \(error)"))
         // SQLSTATE 58P01 is undefined_file, which means that a WAL segment is missing.
         case .advanceLogical where error.sqlState == "58P01": slotsMissingWAL.append(action.slotName)
-        case .advanceLogical: problemsBySlotName[action.slotName] = "could not be advanced: \(error)"
+        case .advanceLogical:
+            problemsBySlotName[action.slotName] = SlotProblem(Redaction.redactText("could not be advanced: \(error)"))
         case .drop, .advancePhysical: break
         }
     }
@@ -103,10 +111,12 @@ enum SlotReconciler {
         FROM (SELECT 1) AS always LEFT JOIN pg_catalog.pg_replication_slots AS slot ON NOT temporary
         """)
 
+    /// The statements of `reader` are not logged. It might be unable to log in while `connection` still works.
     static func fetchSlots(
-        _ connection: SQLConnection, by deadline: Moment
+        _ connection: SQLConnection, preferring reader: ServerInspector? = nil, by deadline: Moment
     ) async throws(SQLError) -> (slots: [ExistingSlot], leftovers: [String], isPrimary: Bool) {
-        let rows = try await connection.query(slotsQuery, by: deadline)
+        let polled = try? await reader?.query(slotsQuery, by: deadline - .seconds(3))
+        let rows = if let polled { polled } else { try await connection.query(slotsQuery, by: deadline) }
         let leftovers = rows.filter { $0[0] == "t" && $0[11] == "true" && $0[3] == "f" && $0[12] == "false" }.compactMap
         { $0[1] }
         let slots = rows.compactMap { row -> ExistingSlot? in
@@ -134,11 +144,10 @@ enum SlotReconciler {
     /// others. Logical slots are created and advanced by `worker`, for which the pass waits only briefly.
     static func reconcile(
         _ desired: DesiredSlots, ignored: IgnoredSlots, isPaused: Bool, mayCleanHorizons: Bool,
-        _ connection: SQLConnection, by deadline: Moment, worker: LogicalSlotWorker? = nil,
-        spare: RetentionFilter? = nil,
-        updateHistory: HistoryUpdate? = nil
+        _ connection: SQLConnection, by deadline: Moment, pollingWith reader: ServerInspector? = nil,
+        worker: LogicalSlotWorker? = nil, spare: RetentionFilter? = nil, updateHistory: HistoryUpdate? = nil
     ) async throws(SQLError) -> SlotReconciliationResult {
-        let (all, leftovers, isPrimary) = try await fetchSlots(connection, by: deadline)
+        let (all, leftovers, isPrimary) = try await fetchSlots(connection, preferring: reader, by: deadline)
         let slots = all.filter { !$0.isFailover }
         let history = await updateHistory?(all, isPrimary) ?? []
         var result = SlotReconciliationResult()
@@ -157,11 +166,9 @@ enum SlotReconciler {
             let names = idle.filter { $0.restartLSN ?? oldest < oldest }.map(\.name)
             if !isPrimary { (result.oldestWAL, result.slotsMissingWAL) = (oldest, names) }
             for name in names where isPrimary {
-                result.problemsBySlotName[name] =
-                    """
-                    requires WAL that this primary does not have. \(SlotReconciler.replacementAdvice). If the former primary \
-                    still has the slot, switch back to it instead
-                    """
+                result.problemsBySlotName[name] = SlotProblem(
+                    "requires WAL that this primary does not have",
+                    remedy: "\(replacementAdvice). If the former primary still has the slot, switch back to it instead")
             }
         }
         let spared = await spare?(slots.filter { !ignored.matches($0, isPrimary: isPrimary) }) ?? []

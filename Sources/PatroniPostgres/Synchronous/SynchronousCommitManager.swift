@@ -17,6 +17,7 @@ final class SynchronousCommitManager {
     private let scripts: ScriptRunner
     private let log: Logger
     private let verifier: CommitWaitVerifier
+    private let liveness: LivenessMonitor
 
     /// The `synchronous_standby_names` value that was last applied, and the revision of the ``ConfigurationWriter`` at
     /// that time. If neither has changed, an HA cycle skips the update.
@@ -33,10 +34,15 @@ final class SynchronousCommitManager {
         scripts = base.scripts
         log = base.log
         verifier = CommitWaitVerifier(base)
+        liveness = base.liveness
     }
 
     func synchronousStatus(by deadline: Moment) async -> SynchronousStatus? {
-        try? await connections.statusInspector.synchronousStatus(by: deadline)
+        let status = await liveness.observingIfSlow(tracker.postmaster) { [inspector = connections.statusInspector] in
+            try? await inspector.synchronousStatus(by: deadline)
+        }
+        if status != nil { await liveness.reset() }
+        return status
     }
 
     func setSynchronousNames(_ names: SynchronousStandbyNamesSource, by deadline: Moment) async throws(JobFailure) {

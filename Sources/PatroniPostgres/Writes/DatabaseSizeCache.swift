@@ -22,8 +22,9 @@ actor DatabaseSizeCache {
         self.time = time
     }
 
-    func currentSize(_ settings: PostgresSettings) async -> ByteCount? {
-        if let nextRefresh, time.now < nextRefresh { return size }
+    /// Unless `refreshes` is true, the size is measured only once.
+    func currentSize(_ settings: PostgresSettings, refreshes: Bool = true) async -> ByteCount? {
+        if let nextRefresh, time.now < nextRefresh || !refreshes && size != nil { return size }
         nextRefresh = time.now + Self.lifetime
         if await !measure(settings, within: Self.restRequestWaitTimeout) {
             Task { await self.measure(settings, within: Self.backgroundTimeout) }

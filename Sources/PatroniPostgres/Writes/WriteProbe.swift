@@ -5,11 +5,13 @@ import PatroniDiagnostics
 import PatroniPlatform
 import PatroniSupport
 
-/// A single write test. It opens a new session and checks its settings. It then either writes an empty logical message
-/// to the WAL or observes the commits of other sessions.
+/// A single write test. It checks the settings of a session. It then either writes an empty logical message to the WAL
+/// or observes the commits of other sessions.
 struct WriteProbe: Sendable {
     let settings: PostgresSettings
     var time: any TimeSource = SystemClock()
+    /// If nil, the test opens a connection of its own.
+    var session: ServerInspector?
 
     /// The timeout for each step of the test. It is longer than a healthy server needs. It must be shorter than the
     /// session's `statement_timeout`, because PostgreSQL reports success if that timeout interrupts the wait for a
@@ -20,49 +22,76 @@ struct WriteProbe: Sendable {
     func run(_ kind: WriteProbeKind = .commit, by deadline: Moment) async -> WriteReport? {
         let at = time.wallTime
         do throws(SQLError) {
-            let connection = try await open(by: deadline)
-            let row = try await connection.queryWithConfiguredSettings(Self.settingsQuery, by: stepDeadline(deadline))
-                .first
-            guard let row, !row.bool("in_recovery") else {
-                await connection.close()
-                return nil
+            var (connection, row) = try await queryState(by: deadline)
+            if await session?.closeIfChanged(loginState: row?["login_state"]) == true {
+                (connection, row) = try await queryState(by: deadline)
             }
-            var report = WriteReport(
-                .written, at: at, synchronousStandbyNames: row["names"] ?? "", synchronousCommit: row["level"] ?? "on")
-            if row.bool("read_only") {
-                report.outcome = .readOnly("default_transaction_read_only")
-            } else if row.bool("is_full") {
-                report.outcome = .connectionRefused(
-                    "all connections are taken (max_connections is \(row["most"] ?? "unknown"))")
-                report.refusalCause = .connectionLimit
-            } else if kind == .commit {
-                report.outcome = await write(connection, by: deadline)
-            } else {
-                report.outcome = try await checkForBlockedCommits(connection, by: deadline)
-            }
-            if report.outcome == .written, await isDiskFull(by: deadline) {
-                report.outcome = .connectionRefused(
-                    "no table can grow because the disk is full (No space left on device)")
-                report.refusalCause = .diskFull
-            }
-            await connection.close()
-            return report
+            guard let row, !row.bool("in_recovery") else { return nil }
+            return try await run(kind, on: connection, state: row, at: at, by: deadline)
         } catch {
             return WriteReport(Self.outcome(of: error), at: at)
         }
     }
 
-    /// Queries the settings that affect writes, and whether ordinary clients can still connect. The probe's own
-    /// connection does not prove that, because it can use a slot reserved for superusers.
-    private static let settingsQuery = """
-        SELECT pg_catalog.pg_is_in_recovery() AS in_recovery,
-         pg_catalog.current_setting('default_transaction_read_only') = 'on' AS read_only,
-         pg_catalog.current_setting('synchronous_standby_names') AS names,
-         pg_catalog.current_setting('synchronous_commit') AS level, pg_catalog.current_setting('max_connections') AS most,
-         (SELECT pg_catalog.count(*) FROM pg_catalog.pg_stat_activity WHERE backend_type = 'client backend')
-          > pg_catalog.current_setting('max_connections')::int
-            - pg_catalog.current_setting('superuser_reserved_connections')::int AS is_full
+    private func queryState(by deadline: Moment) async throws(SQLError) -> (SQLConnection, SQLRow?) {
+        let connection =
+            if let session { try await session.openConnection(by: stepDeadline(deadline)) } else {
+                try await open(by: deadline)
+            }
+        return (connection, try await connection.query(Self.stateQuery, by: stepDeadline(deadline)).first)
+    }
+
+    private func run(
+        _ kind: WriteProbeKind, on connection: SQLConnection, state row: SQLRow, at: WallTime, by deadline: Moment
+    ) async throws(SQLError) -> WriteReport {
+        var report = WriteReport(
+            .written, at: at, synchronousStandbyNames: row["names"] ?? "", synchronousCommit: row["level"] ?? "on")
+        // The slot of a connection that is opened for the test is free afterwards.
+        let freeSlots = (row.int("free_slots") ?? 1) + (session == nil ? 1 : 0)
+        if row.bool("read_only") {
+            report.outcome = .readOnly("default_transaction_read_only")
+        } else if freeSlots <= 0 {
+            report.outcome = .connectionRefused(
+                "all connections are taken (max_connections is \(row["most"] ?? "unknown"))")
+            report.refusalCause = .connectionLimit
+        } else if kind == .readOnlyCheck {
+            report.outcome = try await checkForBlockedCommits(since: row, connection, by: deadline)
+        } else {
+            report.outcome = await write(connection, by: deadline)
+        }
+        if report.outcome == .written, await isDiskFull(by: deadline) {
+            report.outcome = .connectionRefused("no table can grow because the disk is full (No space left on device)")
+            report.refusalCause = .diskFull
+        }
+        return report
+    }
+
+    /// Queries the settings that affect writes, the connection slots that ordinary clients can use, whether any
+    /// connected standby can confirm commits, and which transactions are waiting for confirmation.
+    ///
+    /// `reset_val` is the value without the override of the agent's session. Transactions are identified by their start
+    /// time, because a procedure can commit many times in one statement. `login_state` changes with the catalog rows
+    /// that PostgreSQL reads only during a login.
+    private static let stateQuery = PreparedStatement(
+        "patroni_writes",
         """
+        SELECT pg_is_in_recovery() AS in_recovery,
+         (SELECT reset_val = 'on' FROM pg_settings WHERE name = 'default_transaction_read_only') AS read_only,
+         current_setting('synchronous_standby_names') AS names, current_setting('synchronous_commit') AS level,
+         current_setting('max_connections') AS most,
+         (SELECT concat_ws(' ', r.xmin, r.rolvaliduntil < now(), (SELECT string_agg(xmin::text, ',' ORDER BY setdatabase, setrole)
+           FROM pg_db_role_setting WHERE setrole IN (0, r.oid) AND setdatabase IN (0, d.oid)))
+          FROM pg_authid AS r, pg_database AS d WHERE rolname = session_user AND datname = current_database()) AS login_state,
+         current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
+          - coalesce(current_setting('reserved_connections', true), '0')::int
+          - count(*) FILTER (WHERE backend_type = 'client backend') AS free_slots,
+         current_setting('synchronous_standby_names') <> '' AND current_setting('synchronous_commit') NOT IN ('off', 'local')
+          AND NOT EXISTS (SELECT FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum')) AS is_alone,
+         string_agg(concat_ws(' ', pid, xact_start), ',')
+          FILTER (WHERE wait_event = 'SyncRep' AND xact_start < clock_timestamp() - interval '3 seconds') AS waiting
+        FROM pg_stat_activity
+        """)
+
     private static let flushTimeout = WriteReport.Outcome.timedOut(
         "a test write timed out waiting for the WAL to be flushed to disk")
 
@@ -107,32 +136,21 @@ struct WriteProbe: Sendable {
     private static let pageSize = 8192
 
     private func checkForBlockedCommits(
-        _ connection: SQLConnection, by deadline: Moment
+        since first: SQLRow, _ connection: SQLConnection, by deadline: Moment
     ) async throws(SQLError) -> WriteReport.Outcome {
-        let first = try await connection.query(Self.commitsQuery, by: stepDeadline(deadline)).first
-        if first?.bool("is_alone") == true { return .unconfirmedByStandbys }
+        if first.bool("is_alone") { return .unconfirmedByStandbys }
         let waiting = Self.waitingTransactions(first)
         if waiting.isEmpty { return .written }
         // Query again after a pause, and report a problem only if the same transaction is still waiting for a standby.
         // This avoids a false alarm for a long transaction that had only just started to commit.
         await time.sleep(until: time.now + .milliseconds(500))
-        let second = try await connection.query(Self.commitsQuery, by: stepDeadline(deadline)).first
+        let second = try await connection.query(Self.stateQuery, by: stepDeadline(deadline)).first
         return waiting.isDisjoint(with: Self.waitingTransactions(second)) ? .written : .unconfirmedByStandbys
     }
 
     private static func waitingTransactions(_ row: SQLRow?) -> Set<Substring> {
         Set((row?["waiting"] ?? "").split(separator: ","))
     }
-
-    /// Queries whether any connected standby can confirm commits, and which transactions are waiting for confirmation.
-    /// Transactions are identified by their start time, because a procedure can commit many times in one statement.
-    private static let commitsQuery = """
-        SELECT pg_catalog.current_setting('synchronous_standby_names') <> ''
-          AND pg_catalog.current_setting('synchronous_commit') NOT IN ('off', 'local')
-          AND NOT EXISTS (SELECT FROM pg_catalog.pg_stat_replication WHERE sync_state IN ('sync', 'quorum')) AS is_alone,
-         (SELECT pg_catalog.string_agg(pg_catalog.concat_ws(' ', pid, xact_start), ',') FROM pg_catalog.pg_stat_activity
-          WHERE wait_event = 'SyncRep' AND xact_start < pg_catalog.clock_timestamp() - interval '3 seconds') AS waiting
-        """
 
     private static func outcome(of error: SQLError) -> WriteReport.Outcome {
         switch error {

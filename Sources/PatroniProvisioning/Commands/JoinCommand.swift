@@ -3,6 +3,7 @@
 import ArgumentParser
 import PatroniClusterModel
 import PatroniConfiguration
+import PatroniDiagnostics
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
@@ -84,7 +85,7 @@ struct JoinCommand: NodeCommand {
             host.printLine(
                 "Node \"\(joined.name)\" has joined cluster \"\(joined.scope)\"\(witness ? " as a witness" : "").")
             let voters = joined.runsEtcd ? try? await EtcdAdmin(host, joined).clusterStatus().voters.count : nil
-            if let advice = voters.flatMap(EtcdClusterStatus.voterCountWarning(voters:)) { host.printLine(advice) }
+            if let advice = voters.flatMap(EtcdClusterStatus.voterCountWarning(voters:)) { host.printLine(advice.text) }
         }
     }
 

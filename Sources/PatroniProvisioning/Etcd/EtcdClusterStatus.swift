@@ -1,6 +1,7 @@
 // A snapshot of the etcd cluster's membership and health, with checks for whether a member can be added or removed.
 
 import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniSupport
 
 struct EtcdClusterStatus: Sendable, Equatable {
@@ -135,11 +136,12 @@ struct EtcdClusterStatus: Sendable, Equatable {
     }
 
     /// Returns a warning if there are two voters, because such a cluster tolerates no failures.
-    static func voterCountWarning(voters: Int) -> String? {
-        voters == 2
-            ? """
-            etcd has only 2 voting members and loses quorum if either fails, so automatic failover is not possible. \
-            Add a third node. To add a node that runs only etcd, use "patroni join --witness".
-            """ : nil
+    static func voterCountWarning(voters: Int) -> ClusterProblem? {
+        guard voters == 2 else { return nil }
+        return ClusterProblem(
+            .etcd, about: "voters",
+            message:
+                "etcd has only 2 voting members and loses quorum if either fails, so automatic failover is not possible.",
+            advice: "Add a third node. To add a node that runs only etcd, use \"patroni join --witness\".")
     }
 }

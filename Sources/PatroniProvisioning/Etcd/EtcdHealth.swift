@@ -1,6 +1,7 @@
 // Decides which etcd maintenance task this node must run and which warnings to show. This code has no side effects.
 
 import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniSupport
 
 enum EtcdMaintenanceTask: Sendable, Equatable {
@@ -45,33 +46,39 @@ struct EtcdHealth: Sendable {
         return EtcdUpgradePath(localVersion: version, oldestMemberVersion: oldest ?? version)
     }
 
-    var upgradeBlocker: String? {
+    var upgradeBlocker: ClusterProblem? {
         guard let newlyInstalledBinaryVersion, let localMember, let path = upgradePath,
             let reason = path.blocker(toStarting: newlyInstalledBinaryVersion)
         else {
             return nil
         }
-        return """
-            etcd \(newlyInstalledBinaryVersion) is installed on \(localMember.displayName), but the running version \
-            \(path.localVersion) cannot be upgraded to it. \(reason) Do not restart that node until this is fixed.
-            """
+        return ClusterProblem(
+            .etcd, about: "version on \(localMember.displayName)",
+            message: """
+                etcd \(newlyInstalledBinaryVersion) is installed on \(localMember.displayName), but the running version \
+                \(path.localVersion) cannot be upgraded to it.
+                """, advice: "\(reason) Do not restart that node until this is fixed.")
     }
 
     /// Returns the reason why `member` cannot be defragmented. Defragmentation writes a second copy of the data, and
     /// etcd exits if its disk fills up.
-    func defragmentationSpaceProblem(for member: EtcdClusterStatus.Member) -> String? {
+    func defragmentationSpaceProblem(for member: EtcdClusterStatus.Member) -> ClusterProblem? {
+        let subject = "disk space on \(member.displayName)"
         guard let available = freeDiskBytesByMember[member.name] else {
-            return """
-                Cannot defragment etcd on \(member.displayName) because its free disk space is unknown. Check \
-                patroni-care.service on that node.
-                """
+            return ClusterProblem(
+                .etcd, about: subject,
+                message: "Cannot defragment etcd on \(member.displayName) because its free disk space is unknown.",
+                advice: "Check patroni-care.service on that node.")
         }
         let size = member.status?.databaseSizeInUse ?? 0
         let required = size + size / 4 + Self.reservedDiskBytes
         if available >= required { return nil }
-        return
-            "Defragmenting etcd on \(member.displayName) requires \(ByteCount(required).humanReadable) of free disk space, but "
-            + "\(ByteCount(available).humanReadable) is available. Free some space on that node."
+        return ClusterProblem(
+            .etcd, about: subject,
+            message: """
+                Defragmenting etcd on \(member.displayName) requires \(ByteCount(required).humanReadable) of free disk \
+                space, but \(ByteCount(available).humanReadable) is available.
+                """, advice: "Free some space on that node.")
     }
 
     private var isFragmented: Bool {
@@ -92,56 +99,56 @@ struct EtcdHealth: Sendable {
             """
     }
 
-    /// Messages that each describe a problem and how to fix it.
-    var problems: [String] {
-        var messages: [String] = []
-        let hasLostQuorum = clusterStatus.voters.count { $0.status != nil } <= clusterStatus.voters.count / 2
-        for member in clusterStatus.members {
-            let remove =
-                hasLostQuorum
-                ? "If the node is permanently lost, see runbooks/etcd-quorum.md in the manual."
-                : "If the node is permanently lost, run \"patroni remove \(member.displayName)\"."
-            if member.isLearner {
-                messages.append(
-                    "\(member.displayName) has not finished joining etcd. Run \"patroni join\" on it again. \(remove)")
-            } else if member.status == nil {
-                messages.append(
-                    """
-                    etcd on \(member.displayName) is not responding. Check patroni-etcd.service on that node. \(remove)
-                    """)
-            } else if !member.isHealthy, hasLostQuorum {
-                messages.append("etcd on \(member.displayName) has lost quorum: too few etcd members are responding.")
-            } else if !member.isHealthy {
-                messages.append(
-                    "etcd on \(member.displayName) has no leader. Check its network connection to the other nodes.")
-            } else if let size = member.status?.databaseSizeInUse, size > backendQuotaBytes / 5 * 4 {
-                messages.append(
-                    """
-                    The etcd database on \(member.displayName) is close to its quota (\(ByteCount(size).humanReadable) \
-                    used). Delete keys, or increase ETCD_QUOTA_BACKEND_BYTES in /etc/patroni-etcd/etcd.conf on each \
-                    node.
-                    """)
+    var problems: [ClusterProblem] {
+        var problems = clusterStatus.members.compactMap { member in
+            problem(of: member).map {
+                ClusterProblem(.etcd, about: "member \(member.displayName)", message: $0.message, advice: $0.advice)
             }
         }
         if let localMember, isFragmented, let obstacle = defragmentationSpaceProblem(for: localMember) {
-            messages.append(obstacle)
+            problems.append(obstacle)
         }
         if clusterStatus.hasAlarm("NOSPACE") {
-            messages.append(
-                """
-                etcd has exceeded its quota and is rejecting writes (NOSPACE alarm). patroni-care will compact and \
-                defragment it automatically.
-                """)
+            problems.append(
+                ClusterProblem(
+                    .etcd, about: "NOSPACE",
+                    message: "etcd has exceeded its quota and is rejecting writes (NOSPACE alarm).",
+                    advice: "patroni-care will compact and defragment it automatically."))
         }
         if clusterStatus.hasAlarm("CORRUPT") {
-            messages.append(
-                """
-                etcd reports a corrupt member (CORRUPT alarm). Identify the node with "etcdctl alarm list", then run \
-                "patroni leave" and "patroni join" on it.
-                """)
+            problems.append(
+                ClusterProblem(
+                    .etcd, about: "CORRUPT", message: "etcd reports a corrupt member (CORRUPT alarm).",
+                    advice: """
+                        Identify the node with "etcdctl alarm list", then run "patroni leave" and "patroni join" on it.
+                        """))
         }
-        return messages
-            + [upgradeBlocker, EtcdClusterStatus.voterCountWarning(voters: clusterStatus.voters.count)].compactMap(
-                \.self)
+        let voterCountWarning = EtcdClusterStatus.voterCountWarning(voters: clusterStatus.voters.count)
+        return problems + [upgradeBlocker, voterCountWarning].compactMap(\.self)
+    }
+
+    private func problem(of member: EtcdClusterStatus.Member) -> (message: String, advice: String)? {
+        let name = member.displayName
+        let hasLostQuorum = clusterStatus.voters.count { $0.status != nil } <= clusterStatus.voters.count / 2
+        let remove =
+            hasLostQuorum
+            ? "If the node is permanently lost, see runbooks/etcd-quorum.md in the manual."
+            : "If the node is permanently lost, run \"patroni remove \(name)\"."
+        if member.isLearner {
+            return ("\(name) has not finished joining etcd.", "Run \"patroni join\" on it again. \(remove)")
+        }
+        guard let status = member.status else {
+            return ("etcd on \(name) is not responding.", "Check patroni-etcd.service on that node. \(remove)")
+        }
+        if !member.isHealthy {
+            return hasLostQuorum
+                ? ("etcd on \(name) has lost quorum: too few etcd members are responding.", "")
+                : ("etcd on \(name) has no leader.", "Check its network connection to the other nodes.")
+        }
+        guard status.databaseSizeInUse > backendQuotaBytes / 5 * 4 else { return nil }
+        return (
+            "The etcd database on \(name) is close to its quota (\(ByteCount(status.databaseSizeInUse).humanReadable) used).",
+            "Delete keys, or increase ETCD_QUOTA_BACKEND_BYTES in /etc/patroni-etcd/etcd.conf on each node."
+        )
     }
 }

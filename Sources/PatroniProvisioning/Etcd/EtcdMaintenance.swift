@@ -1,6 +1,7 @@
 // Performs the maintenance tasks of this node's etcd member.
 
 import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniSupport
 
 struct EtcdMaintenance: Sendable {
@@ -19,7 +20,7 @@ struct EtcdMaintenance: Sendable {
             let current = try await admin.clusterStatus()
             guard current.isFullyHealthy, let own = current.member(at: health.localAddress) else { return }
             if task == .defragment, let obstacle = health.defragmentationSpaceProblem(for: own) {
-                throw NodeError(obstacle)
+                throw NodeError(obstacle.text)
             }
             try await admin.transferLeadership(from: own, in: current)
             if task == .restartWithNewBinary {
@@ -54,7 +55,7 @@ struct EtcdMaintenance: Sendable {
             member.status = EtcdClusterStatus.Status(try await admin.post(to: url, path: "maintenance/status"))
             if member.status?.databaseSize ?? 0 < health.backendQuotaBytes / 2 { continue }
             if let obstacle = health.defragmentationSpaceProblem(for: member) {
-                problems.append(obstacle)
+                problems.append(obstacle.text)
                 continue
             }
             // Retry the defragmentation, because each member compacts independently and can finish later than the

@@ -3,6 +3,7 @@
 import Logging
 import PatroniClusterModel
 import PatroniConfiguration
+import PatroniDiagnostics
 import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
@@ -10,7 +11,7 @@ import SystemPackage
 
 actor RotationMonitor {
     /// The messages for `patronictl why`.
-    private(set) var problems: [String] = []
+    private(set) var problems: [ClusterProblem] = []
 
     private let host: Host
     private let node: NodeRecord
@@ -88,22 +89,32 @@ actor RotationMonitor {
     }
 
     private func report(_ record: RotationRecord) async throws(NodeError) {
-        problems = record.skipped.filter(NodeRecord.isValid(name:)).map(RotationRecord.missedRotationMessage(node:))
+        problems = record.skipped.filter(NodeRecord.isValid(name:)).map { name in
+            let finding = RotationRecord.missedRotationFinding(node: name)
+            return ClusterProblem(
+                .etcd, about: "rotation on \(name)", message: finding.message.withFullStop, advice: finding.hint ?? "")
+        }
         // A restored DCS can lack a rotation that the nodes have begun.
         let begun = try RotationState.read(host.layout).flatMap { record.retired.contains($0.secrets.id) ? nil : $0 }
         if let kind = record.inProgress.flatMap(RotationKind.init) ?? begun?.secrets.kind {
             problems = [
-                "A credential rotation has not finished. If \(kind.command) is not running, run it again, or cancel it with --abort."
+                ClusterProblem(
+                    .etcd, about: "rotation", message: "A credential rotation has not finished.",
+                    advice: "If \(kind.command) is not running, run it again, or cancel it with --abort.")
             ]
         }
         let marker = FilePath(RotationRecord.missedRotationMarkerPath(scope: node.scope))
         if RotationCatchUp(host: host, node: node).hasRetiredCredentials(record) {
             if !record.skipped.contains(node.name), node.role != .witness {
                 problems.append(
-                    """
-                    The configuration files on \(node.name) contain credentials that a rotation has replaced. If its \
-                    agent is still working, put the current passwords into those files before the agent restarts.
-                    """)
+                    ClusterProblem(
+                        .etcd, about: "credentials on \(node.name)",
+                        message:
+                            "The configuration files on \(node.name) contain credentials that a rotation has replaced.",
+                        advice: """
+                            If its agent is still working, put the current passwords into those files before the agent \
+                            restarts.
+                            """))
             }
             if !FileReading.exists(marker) { try OwnedFile.write(marker, "", for: .all) }
             return logOncePerMinute(RotationRecord.missedRotationMessage(node: node.name))

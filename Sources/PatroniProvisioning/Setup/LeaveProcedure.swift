@@ -105,7 +105,9 @@ struct LeaveProcedure {
             var admin = try EtcdAdmin(host, node)
             admin.claim = claim
             let rest = try await admin.removeMember(at: node.address)
-            if let advice = EtcdClusterStatus.voterCountWarning(voters: rest.voters.count) { host.printLine(advice) }
+            if let advice = EtcdClusterStatus.voterCountWarning(voters: rest.voters.count) {
+                host.printLine(advice.text)
+            }
         }
     }
 

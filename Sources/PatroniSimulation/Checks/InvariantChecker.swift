@@ -20,6 +20,7 @@ struct InvariantChecker {
     private var promotionRequestTimes: [Int: Moment] = [:]
     private var unleasedPrimaryCheck: UnleasedPrimaryCheck
     private var frozenLeaderCheck = FrozenLeaderCheck()
+    private var promisedPromotionCheck = PromisedPromotionCheck()
     var switchoverCheck = SwitchoverCheck()
     var operationCheck = OperationCheck()
     var outageCheck = OutageCheck()
@@ -44,6 +45,7 @@ struct InvariantChecker {
         checkSingleWriter(world)
         checkPromotions(world)
         outageCheck.checkAfterStep(world)
+        promisedPromotionCheck.checkAfterStep(world)
         if let server = world.postgresServers.serverWithSingleSiteCommit {
             world.recordViolation(
                 .commitsSurviveSiteLoss,

@@ -23,6 +23,7 @@ enum Invariant: Int, CaseIterable {
     case primaryReturns
     case rebootLosesNoCommit
     case backupNeverReplacesNewerCopy
+    case promisedPromotionHappens
 }
 
 struct InvariantViolation {

@@ -143,7 +143,9 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
     }
     func checkLiveness(by deadline: Moment) async -> PrimaryLiveness { await inner.checkLiveness(by: deadline) }
     func checkSource() async -> SourceReport? { await inner.checkSource() }
-    func checkHealth(members: [MemberName]) async -> MemberHealth { await inner.checkHealth(members: members) }
+    func checkHealth(members: [MemberName], _ freshness: Freshness) async -> MemberHealth {
+        await inner.checkHealth(members: members, freshness)
+    }
     func probeWrite(_ kind: WriteProbeKind, by deadline: Moment) async -> WriteReport? {
         await inner.probeWrite(kind, by: deadline)
     }

@@ -14,5 +14,8 @@ extension Mutation {
             "trusts-rebuilt-leader",
             "A leader that was rebuilt from an old backup still counts as the leader in /sync.",
             .outages, [.backupNeverReplacesNewerCopy], within: 200, .injectedBug(.trustsRebuiltLeader)),
+        Mutation(
+            "promises-without-quorum", "The status message promises a promotion, although too few voters are left.",
+            .quorum, [.promisedPromotionHappens], within: 200, .injectedBug(.promisesWithoutQuorum)),
     ]
 }

@@ -8,6 +8,7 @@ extension Mutation {
         typealias Link = FaultChain.Link
         let long = Duration.seconds(100)
         return [
+            "promises-without-quorum": [Link(.nodeCrash(0), for: long * 2), Link(.nodeCrash(1), for: long * 2)],
             // The lock returns to the member that has released it, which is then isolated while its lease is valid.
             "stray-release": [
                 Link(.switchoverRequest(to: 1), for: .seconds(1)),

@@ -7,7 +7,7 @@ import PatroniSupport
 
 extension SimulatedServer {
     func checkSource() async -> SourceReport? { nil }
-    func checkHealth(members: [MemberName]) async -> MemberHealth { MemberHealth() }
+    func checkHealth(members: [MemberName], _ freshness: Freshness) async -> MemberHealth { MemberHealth() }
     func probeWrite(_ kind: WriteProbeKind, by deadline: Moment) async -> WriteReport? { nil }
     func isArchiving(by deadline: Moment) async -> Bool { false }
     func canArchiveSkippedTimelines(by deadline: Moment) async -> Bool { true }

@@ -127,6 +127,11 @@ struct SimulatedServer: AllServerCapabilities {
     func synchronousStatus(by deadline: Moment) async -> SynchronousStatus? {
         if rejectsLogins { return nil }
         await uninterruptibleDelay(.milliseconds(1)...(.milliseconds(3)))
+        if world.postgresServers[id].isFrozen, world.postgresServers[id].hasPostmaster {
+            let rest = globalTime(deadline) - world.now
+            if rest > .zero { await world.suspend(agentProcess, rest + .milliseconds(1)) }
+            return nil
+        }
         world.postgresServers.advance(to: world.now)
         return agentProcess.isDead ? nil : world.postgresServers.synchronousStatus(of: id)
     }

@@ -24,8 +24,8 @@ import Testing
         let healthy = headline(["pg1": leader, "pg2": replica, "pg3": replica])
         #expect(healthy.level == .good && healthy.details.last == leader.summary)
         #expect(headline(["pg1": leader, "pg2": replica]).advice.hasPrefix("pg3 ignores the backup settings"))
-        replica.problems = ["The repository is unreachable."]
+        replica.problems = [ClusterProblem(.backup, message: "The repository is unreachable.", advice: "")]
         let failing = headline(["pg1": leader, "pg2": replica, "pg3": BackupReport()])
-        #expect(failing.level == .warning && failing.advice == replica.problems.first)
+        #expect(failing.level == .warning && failing.advice == replica.problems.first?.text)
     }
 }

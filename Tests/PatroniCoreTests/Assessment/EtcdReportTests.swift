@@ -23,7 +23,8 @@ import Testing
     }
 
     @Test func `a trouble is told once, and takes the place of nothing to do`() {
-        let ill = EtcdReport(at: Scene.noon + .seconds(1), summary: "2 of 3.", problems: ["A voter is away."])
+        let problem = ClusterProblem(.etcd, message: "A voter is away.", advice: "")
+        let ill = EtcdReport(at: Scene.noon + .seconds(1), summary: "2 of 3.", problems: [problem])
         let headline = Assessment(facts(["pg1": well, "pg2": ill, "pg3": ill])).headline
         #expect(headline.level == .warning && headline.advice == "A voter is away." && headline.details == ["2 of 3."])
     }

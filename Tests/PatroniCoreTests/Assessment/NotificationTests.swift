@@ -14,9 +14,9 @@ import Testing
     private let blocked: Change = { $0.writes(.unconfirmedByStandbys) }
     private let ledByPG2: Change = {
         $0.cluster.leader = Leader(name: "pg2")
+        ($0.responses["pg1"], $0.responses["pg2"]) = ($0.responses["pg2"], $0.responses["pg1"])
         $0.change("pg1") { ($0.role, $0.replicationState) = (.replica, "streaming") }
         $0.change("pg2") { ($0.role, $0.replicationState) = (.primary, nil) }
-        ($0.responses["pg1"], $0.responses["pg2"]) = ($0.responses["pg2"], $0.responses["pg1"])
     }
 
     /// Each state is checked `checks` times, 20 s apart.

@@ -49,7 +49,10 @@ import Testing
 
     @Test func `an etcd problem is listed once and is not offered as a remedy`() {
         var facts = outage
-        let report = EtcdReport(at: Scene.noon, summary: "2 of 3.", problems: ["Down (a; b).", "Down (b; a)."])
+        let problems = ["Down (a; b).", "Down (b; a)."].map {
+            ClusterProblem(.etcd, about: "member pg3", message: $0, advice: "")
+        }
+        let report = EtcdReport(at: Scene.noon, summary: "2 of 3.", problems: problems)
         facts.why("pg2", "etcd", report.json)
         let details = Assessment(facts).headline.details
         #expect(details.last == "Separate problem: Down (a; b).")

@@ -367,7 +367,10 @@ extension Scene {
             now.change("pg3") { ($0.replicationState, $0.timeline, $0.position) = (nil, Timeline(2), LSN(7_109_184)) }
             now.why("pg3", "apply_delay", "1h")
         },
-        Scene("A replica is on an old timeline") { now in now.change("pg3") { $0.timeline = Timeline(2) } },
+        Scene("A replica is on an old timeline") { now in
+            now.cluster.history = RaceBasisTests.history(1, 2)
+            now.change("pg3") { $0.timeline = Timeline(2) }
+        },
     ]
 
     private static let standbyClusters = [

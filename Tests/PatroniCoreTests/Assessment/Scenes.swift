@@ -41,6 +41,7 @@ struct Scene: Sendable {
         var facts = ClusterFacts(scope: "shop", cluster: cluster, settings: ClusterSettings(), observedAt: noon)
         for member in cluster.members {
             facts.responses[member.name] = answer(member.name == "pg1" ? "primary" : "replica")
+            facts.publishPosition(of: member)
         }
         facts.responses["pg1"]?.writeReport = WriteReport(.written, at: noon, synchronousCommit: "on")
         facts.streams("pg2", "pg3")
@@ -62,13 +63,28 @@ extension ClusterFacts {
     mutating func set(_ name: MemberName, _ key: String, _ value: JSON) {
         guard case .reachable(let page)? = responses[name]?.status, var object = page.object else { return }
         object[key] = value
+        if key == "xlog", var log = value.object, log["location"] == nil, log["replayed_location"] == nil {
+            log["replayed_location"] = page["xlog"]?["replayed_location"]
+            object[key] = .object(log)
+        }
         responses[name]?.status = .reachable(.object(object))
     }
 
     mutating func change(_ name: MemberName, _ change: (inout Member) -> Void) {
         for place in cluster.members.indices where cluster.members[place].name == name {
             change(&cluster.members[place])
+            publishPosition(of: cluster.members[place])
         }
+    }
+
+    /// The election takes the LSN and the timeline from the status page.
+    mutating func publishPosition(of member: Member) {
+        let key = member.role == .primary ? "location" : "replayed_location"
+        var log = responses[member.name]?.statusPage?["xlog"]?.object ?? [:]
+        (log["location"], log["replayed_location"]) = (nil, nil)
+        log[key] = member.position.map { .int($0.number) }
+        set(member.name, "xlog", member.state == .running ? .object(log) : .null)
+        set(member.name, "timeline", member.timeline.map { .int(Int64($0.rawValue)) } ?? .null)
     }
 
     mutating func state(_ name: MemberName, _ state: MemberState) {

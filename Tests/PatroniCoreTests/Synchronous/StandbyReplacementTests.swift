@@ -1,4 +1,4 @@
-// The early replacement of a synchronous standby that accepts no heartbeats. alpha is the leader.
+// The early replacement of a synchronous standby whose node has failed or whose PostgreSQL is frozen. alpha is the leader.
 
 import PatroniClusterModel
 import PatroniHA
@@ -19,13 +19,13 @@ import Testing
         return input
     }
 
-    /// Returns the step after the input has stayed the same for one second.
-    private func step(_ input: Input) -> SynchronousReplication.Step {
+    /// Returns the step after the input has stayed the same for `duration`.
+    private func step(_ input: Input, after duration: Duration = .seconds(1)) -> SynchronousReplication.Step {
         var (machine, later) = (SynchronousReplication(), input)
         machine.recordSyncKeyWrite(.written(KeyVersion(7)))
         machine.recordStandbyNamesApplied(SynchronousNames(parsing: input.status.standbyNames) ?? .noStandby)
         _ = machine.nextStep(input)
-        later.now = input.now + .seconds(1)
+        later.now = input.now + duration
         return machine.nextStep(later)
     }
 
@@ -33,6 +33,18 @@ import Testing
 
     @Test func `a slow standby that accepts heartbeats stays`() {
         #expect(step(input(beta: .seconds(1))) == .noChangeNeeded)
+    }
+
+    @Test func `a frozen standby that accepts heartbeats is replaced only by one that works`() {
+        #expect(step(input(beta: .zero), after: .seconds(2)) == Self.removal)
+        #expect(step(input(beta: .zero, gammaAt: 60), after: .seconds(2)) == .noChangeNeeded)
+    }
+
+    @Test func `with remote_apply, a late report of the replay LSN replaces nobody`() {
+        var input = input(beta: .zero)
+        input.status.synchronousCommitLevel = "remote_apply"
+        input.status.streams[0].flushed = input.status.endOfWAL
+        #expect(step(input, after: .seconds(9)) == .noChangeNeeded)
     }
 
     @Test func `a standby that confirms WAL stays, even if its agent is down`() {

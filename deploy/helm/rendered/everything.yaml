@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 8193d16828358c1c
+# Rendered by scripts/render-charts from chart c8e5204390617fcb
 ---
 # Source: patroni/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1
@@ -138,12 +138,14 @@ spec:
       labels: {severity: warning, scope: "batman"}
       annotations: {summary: '{{ $labels.name }} in batman cannot serve the virtual IP'}
     - alert: PatroniProblem
-      expr: max by (scope, code, level, member) (patroni_problem{namespace="databases",scope="batman"} unless on (level) label_replace(vector(1), "level", "info", "", ""))
+      expr: max by (scope, code, level, member) (patroni_problem{namespace="databases",scope="batman"} unless on (level) label_replace(vector(1), "level", "info", "", "")
+        unless on (code) label_replace(vector(1), "code", "member-missing", "", ""))
       for: 10m
       labels: {severity: warning, scope: "batman"}
       annotations: {summary: 'batman has the problem {{ $labels.code }}: run "patronictl why"'}
     - alert: PatroniDiskFilling
       expr: min by (scope, name, path) (patroni_volume_seconds_until_full{namespace="databases",scope="batman"}) < 4 * 3600
+        and min by (scope, name, path) (patroni_volume_available_bytes{namespace="databases",scope="batman"} / patroni_volume_size_bytes{namespace="databases",scope="batman"}) <= 0.25
       for: 10m
       labels: {severity: critical, scope: "batman"}
       annotations: {summary: 'The volume of {{ $labels.path }} on {{ $labels.name }} in batman will be full within four hours'}

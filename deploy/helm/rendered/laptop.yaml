@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 8193d16828358c1c
+# Rendered by scripts/render-charts from chart c8e5204390617fcb
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 8193d16828358c1c
+# Rendered by scripts/render-charts from chart c8e5204390617fcb
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -209,12 +209,14 @@ spec:
       labels: {severity: warning, scope: "demo"}
       annotations: {summary: '{{ $labels.name }} in demo cannot serve the virtual IP'}
     - alert: PatroniProblem
-      expr: max by (scope, code, level, member) (patroni_problem{namespace="databases",scope="demo"} unless on (level) label_replace(vector(1), "level", "info", "", ""))
+      expr: max by (scope, code, level, member) (patroni_problem{namespace="databases",scope="demo"} unless on (level) label_replace(vector(1), "level", "info", "", "")
+        unless on (code) label_replace(vector(1), "code", "member-missing", "", ""))
       for: 10m
       labels: {severity: warning, scope: "demo"}
       annotations: {summary: 'demo has the problem {{ $labels.code }}: run "patronictl why"'}
     - alert: PatroniDiskFilling
       expr: min by (scope, name, path) (patroni_volume_seconds_until_full{namespace="databases",scope="demo"}) < 4 * 3600
+        and min by (scope, name, path) (patroni_volume_available_bytes{namespace="databases",scope="demo"} / patroni_volume_size_bytes{namespace="databases",scope="demo"}) <= 0.25
       for: 10m
       labels: {severity: critical, scope: "demo"}
       annotations: {summary: 'The volume of {{ $labels.path }} on {{ $labels.name }} in demo will be full within four hours'}

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 8193d16828358c1c
+# Rendered by scripts/render-charts from chart c8e5204390617fcb
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the

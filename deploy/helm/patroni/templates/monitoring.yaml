@@ -141,12 +141,14 @@ spec:
       labels: {severity: warning, scope: {{ $scope | quote }}}
       annotations: {summary: '{{`{{ $labels.name }}`}} in {{ $scope }} cannot serve the virtual IP'}
     - alert: PatroniProblem
-      expr: max by (scope, code, level, member) (patroni_problem{{ $ours }} unless on (level) label_replace(vector(1), "level", "info", "", ""))
+      expr: max by (scope, code, level, member) (patroni_problem{{ $ours }} unless on (level) label_replace(vector(1), "level", "info", "", "")
+        unless on (code) label_replace(vector(1), "code", "member-missing", "", ""))
       for: 10m
       labels: {severity: warning, scope: {{ $scope | quote }}}
       annotations: {summary: '{{ $scope }} has the problem {{`{{ $labels.code }}`}}: run "patronictl why"'}
     - alert: PatroniDiskFilling
       expr: min by (scope, name, path) (patroni_volume_seconds_until_full{{ $ours }}) < 4 * 3600
+        and min by (scope, name, path) (patroni_volume_available_bytes{{ $ours }} / patroni_volume_size_bytes{{ $ours }}) <= 0.25
       for: 10m
       labels: {severity: critical, scope: {{ $scope | quote }}}
       annotations: {summary: 'The volume of {{`{{ $labels.path }}`}} on {{`{{ $labels.name }}`}} in {{ $scope }} will be full within four hours'}

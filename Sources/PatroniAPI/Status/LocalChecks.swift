@@ -1,0 +1,61 @@
+// The results of this member's checks and write probes, which all readers share.
+
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHTTP
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+struct LocalChecks {
+    /// A test write generates WAL that has to be archived, even on an idle cluster.
+    private static let periodicWriteInterval = Duration.seconds(60)
+
+    private let status: StatusHolder
+    private let backend: any APIBackend
+    private let time: any TimeSource
+    private let writes: ProbeResultCache<WriteProbeKind, WriteReport?>
+    private let certificates: ProbeResultCache<ServerTLSFiles, ClusterProblem?>
+
+    init(_ status: StatusHolder, _ backend: any APIBackend, time: any TimeSource) {
+        (self.status, self.backend, self.time) = (status, backend, time)
+        (writes, certificates) = (ProbeResultCache(time: time), ProbeResultCache(time: time))
+    }
+
+    func health(_ freshness: Freshness) async -> MemberHealth {
+        var health = await backend.checkHealth(freshness)
+        guard let files = health.tlsFiles else { return health }
+        let problem = await certificates.result(of: files, lifetime: { _ in freshness.lifetime }) {
+            await offPool(by: time.now + .milliseconds(500), time: time) { [name = status.current.name] in
+                PostgresTLSCheck(files).problem(on: name, at: time.wallTime)
+            } ?? nil
+        }
+        if let problem { health.problems.append(problem) }
+        return health
+    }
+
+    /// Returns the result of a test write, or nil if this member is not a primary. For periodic readers, a successful
+    /// write is repeated only once a minute, and ``readOnlyWriteReport()`` covers the time in between.
+    func writeReport(_ freshness: Freshness) async -> WriteReport? {
+        guard freshness == .periodic else {
+            let report = await report(of: .commit, validFor: .seconds(2))
+            if report?.outcome != .written { await writes.discardResult(of: .periodicCommit) }
+            return report
+        }
+        guard let check = await readOnlyWriteReport() else { return nil }
+        if check.outcome == .written { return await report(of: .periodicCommit, validFor: Self.periodicWriteInterval) }
+        await writes.discardResult(of: .periodicCommit)
+        return check
+    }
+
+    /// Generates no WAL. Returns nil if this member is not a primary.
+    func readOnlyWriteReport() async -> WriteReport? {
+        await report(of: .readOnlyCheck, validFor: Freshness.periodic.lifetime)
+    }
+
+    private func report(of kind: WriteProbeKind, validFor lifetime: Duration) async -> WriteReport? {
+        await writes.result(of: kind, lifetime: { $0?.outcome == .written ? lifetime : .seconds(2) }) {
+            await backend.probeWrite(kind)
+        }
+    }
+}
