@@ -65,6 +65,15 @@ TWELVE = [
     *[member(f'pg-b-{n}', tags={'replicatefrom': 'pg-a-3', 'nofailover': True}, lag=20000 * n) for n in range(8, 12)],
     member('pg-c-12', state='creating replica', tags={'replicatefrom': 'pg-b-8'}, lag='unknown')]
 WORKS = 'Writes OK. Leader: alpha.'
+# The agent has just started, five minutes after a failover that only another member has recorded.
+RESTARTED = {
+    'samples': [{'t': int(NOW) - 20, 'wal': None}, *({'t': int(NOW) - age, 'leader': 'alpha', 'wal': 1 << 30, 'lag': {}} for age in (10, 0))],
+    'history': [[3, 83886416, 'no recovery target specified', iso(NOW - 300), 'alpha']],
+    'changes': [{'member': 'alpha', 'timeline': 4, 'began': iso(NOW - 303), 'summary': 'alpha took over from beta', 'steps': [],
+                 'before': {'leader': 'beta'}, 'after': {'leader': 'alpha'}},
+                {'member': 'beta', 'began': iso(NOW - 309), 'ended': iso(NOW - 290), 'before': {'leader': 'beta'}, 'after': {'leader': 'alpha'},
+                 'steps': [{'at': iso(NOW - 309), 'text': 'PostgreSQL is not responding'}]}]}
+LEADER_STRIPS = {'restarted': ['beta', 'no leader', 'alpha', 'unknown', 'alpha']}
 
 # Name: the reported data, and expected parts of the page. docs/dev/status-messages.md has the texts, and this tests the look.
 MADE = {
@@ -92,6 +101,7 @@ MADE = {
                      level='unknown', troubles={name: 'not responding' for name in ('alpha', 'beta', 'gamma')}), ['Write status unknown']),
     'gone': (told(three()[:2], WORKS, 'gamma has been missing from the DCS for 5 min. Failover candidate: beta.', level='warning', troubles={'gamma': 'missing for 5 min'}),
              ['gamma has been missing']),
+    'restarted': (told(three(), WORKS, 'No action needed.', **RESTARTED), [WORKS]),
     'not-understood': (told(three(guards=5), WORKS, 'No action needed.'), ['The dashboard could not display the cluster status.', 'patronictl list']),
     'circle': (told([member('alpha', 'leader'), member('beta', tags={'replicatefrom': 'gamma'}), member('gamma', tags={'replicatefrom': 'beta'})],
                     WORKS, 'No action needed.'), [WORKS]),
