@@ -52,9 +52,8 @@ package final class APIServer: ReconfigurableRESTAPI {
     /// cluster, and sends notifications about problems if this member is the leader.
     package func monitorProblems(notifying notifier: any Notifier, if isEnabled: () async -> Bool) async {
         var events = ProblemEventMonitor()
-        var hasAdoptedFailures = false
+        async let _ = handler.problemMonitor.adoptFailedMembers()
         while !Task.isCancelled {
-            if !hasAdoptedFailures { hasAdoptedFailures = await handler.problemMonitor.adoptFailedMembers() }
             await handler.problemMonitor.updateMissingMembers()
             await handler.time.sleep(until: handler.time.now + handler.publishedStatus.current.settings.ttl / 2)
             guard !Task.isCancelled, await isEnabled() else {

@@ -207,6 +207,28 @@ extension IntegrationTests {
             }
         }
 
+        @Test func `a restarted agent takes over a failed member, until that member is removed`() async throws {
+            let ours = try await Lab.shared.value.ours
+            var options = ClusterOptions()
+            options.dynamicPostgres.append("use_slots: false")
+            try await TestCluster.with(.embedded, members: [ours, ours, ours], options: options) { cluster in
+                let leader = try await cluster.waitForLeader()
+                try await expect([], on: leader)
+                let replicas = try await cluster.replicas()
+                let (failed, restarted) = try (#require(replicas.first), #require(replicas.last))
+                try await failed.killNode()
+                try await expect([.memberMissing], on: leader)
+                try await restarted.stop()
+                _ = try restarted.start()
+                try await eventually("the restarted agent reports the failed member") {
+                    try await restarted.rest("GET", "/why").json["failed_members"] == [.string("\(failed.name)")]
+                }
+                try #require(
+                    try await leader.control("edit-config --force -q -s removed_members=\(failed.name)").succeeded)
+                try await expect([], on: leader)
+            }
+        }
+
         private func expectWarningsAboutIneffectiveChanges(on leader: TestMember) async throws {
             let edit = try await leader.control("edit-config --force -q -p work_mem=4G -p archive_command=cp")
             #expect("\(edit)".contains("invalid value") && "\(edit)".contains("ALTER SYSTEM"), "\(edit)")

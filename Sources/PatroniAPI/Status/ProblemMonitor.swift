@@ -55,16 +55,19 @@ actor ProblemMonitor {
         return absentMembers
     }
 
-    /// Takes over the failed members that the other agents remember. Returns false if the DCS has not been read yet.
-    func adoptFailedMembers() async -> Bool {
-        let snapshot = status.current
-        guard let others = snapshot.cluster?.members.filter({ $0.name != snapshot.name }) else { return false }
-        let pages = await others.queryAll { [backend] in await backend.fetchJSON("why", from: $0) }
-        for case let page? in pages.values {
-            absentMembers.adopt(failedMembers: MemberDiagnosis(page: page).failedMembers)
+    /// Takes over the failed members that the other agents remember, as soon as the DCS has been read. The next agent of
+    /// a rolling restart can stop a few seconds later.
+    func adoptFailedMembers() async {
+        while status.current.cluster == nil, !Task.isCancelled {
+            await time.sleep(until: time.now + .milliseconds(250))
         }
-        return true
+        let snapshot = status.current
+        _ = await (snapshot.cluster?.members ?? []).filter { $0.name != snapshot.name }.queryAll { [backend] member in
+            if let page = await backend.fetchJSON("why", from: member) { await self.adopt(MemberDiagnosis(page: page)) }
+        }
     }
+
+    private func adopt(_ diagnosis: MemberDiagnosis) { absentMembers.adopt(failedMembers: diagnosis.failedMembers) }
 
     /// The leader never makes a test write for its own assessment, so that an idle cluster generates no WAL.
     private func facts(requestsTestWrite: Bool) async -> ClusterFacts {

@@ -11,9 +11,9 @@ enum WraparoundCheck {
     /// Selects at most one row. An age is reported from half of the range, or from a tenth above the age at which
     /// autovacuum starts if that is higher. A WAL sender holds the horizon of a replica with `hot_standby_feedback`.
     static let query = """
-        SELECT old.datname AS old_database, old.kind AS id_kind, old.age AS id_age, holder.kind AS holder_kind,
-         holder.name AS holder_name, holder.usename AS holder_user, holder.seconds AS holder_seconds
-        FROM (SELECT datname, ids.* FROM pg_database, LATERAL (VALUES
+        SELECT old.datname AS old_database, old.datallowconn AS is_connectable, old.kind AS id_kind, old.age AS id_age,
+         holder.kind AS holder_kind, holder.name AS holder_name, holder.usename AS holder_user, holder.seconds AS holder_seconds
+        FROM (SELECT datname, datallowconn, ids.* FROM pg_database, LATERAL (VALUES
            ('transaction', age(datfrozenxid), current_setting('autovacuum_freeze_max_age')::int),
            ('multixact', mxid_age(datminmxid), current_setting('autovacuum_multixact_freeze_max_age')::int))
            AS ids (kind, age, most)
@@ -34,7 +34,7 @@ enum WraparoundCheck {
     static func problem(on name: MemberName, in row: SQLRow) -> ClusterProblem? {
         guard let database = row["old_database"], let age = row.int("id_age") else { return nil }
         let remaining = max(0, maximumAge - age - 3_000_000) / 1_000_000
-        let vacuum = "VACUUM in \"\(database)\""
+        let vacuum = row.bool("is_connectable") ? "run VACUUM in" : "wait for autovacuum to process"
         let holder = holder(in: row)
         return ClusterProblem(
             .wraparound, on: name,
@@ -42,8 +42,7 @@ enum WraparoundCheck {
                 Writes on \(name) will stop after about \(remaining) million more \(row["id_kind"] ?? "") IDs, to prevent \
                 wraparound in database "\(database)".\(holder.map { " Vacuum is held back by \($0.description)." } ?? "")
                 """,
-            advice: holder.map { "\($0.remedy) Then run \(vacuum)." }
-                ?? "Run \(vacuum), and check the log for its errors.")
+            advice: "\(holder?.remedy ?? "Check the log for errors of autovacuum.") Then \(vacuum) \"\(database)\".")
     }
 
     private static func holder(in row: SQLRow) -> (description: String, remedy: String)? {

@@ -53,7 +53,9 @@ struct PromisedPromotionCheck {
     /// Returns nil unless a node is down, and no other kind of fault or operation is active.
     private static func circumstances(in world: SimulationWorld) -> Circumstances? {
         guard world.members.contains(where: { $0.agentDownCount > 0 }), !world.dcsFaults.isAnyActive,
-            world.network.isHealthy, world.standbyCluster == nil
+            world.standbyCluster == nil,
+            case let running = world.members.filter({ $0.agentProcess != nil }),
+            world.network.isHealthy(between: running.map { .member($0.index) } + [.dcs])
         else { return nil }
         let isCalm = world.members.allSatisfy { member in
             let server = world.postgresServers[ServerID(member.index)]

@@ -45,6 +45,12 @@ struct ModelNetwork {
     /// Whether no direction is blocked or delayed.
     var isHealthy: Bool { blockingFaultCounts.allSatisfy { $0 == 0 } && delays.allSatisfy { $0 == .zero } }
 
+    func isHealthy(between nodes: [NetworkNode]) -> Bool {
+        nodes.allSatisfy { from in
+            nodes.allSatisfy { isOpen(from: from, to: $0) && delays[linkIndex(from: from, to: $0)] == .zero }
+        }
+    }
+
     mutating func block(from: NetworkNode, to: NetworkNode) { blockingFaultCounts[linkIndex(from: from, to: to)] += 1 }
     mutating func unblock(from: NetworkNode, to: NetworkNode) {
         blockingFaultCounts[linkIndex(from: from, to: to)] -= 1
