@@ -61,8 +61,11 @@ def restart(context: Context) -> None:
 @action(OPERATOR, is_portable=False)
 def rolling_restart(context: Context) -> None:
     result = context.control('restart', SCOPE, '--rolling', '--timeout', 60, '--force')
-    # In strict mode, a pair cannot restart without blocking commits, so the manual specifies a refusal.
-    if context.cluster.setup.is_strict and len(context.cluster.nodes) == 2 and 'only possible synchronous standby' in result.output:
+    # In strict mode, a pair cannot restart without blocking commits, so the manual specifies a refusal. A cascading or
+    # nosync replica cannot confirm commits.
+    possible = [node for node in context.cluster.nodes
+                if not any(node.configuration['tags'].get(tag) for tag in ('nosync', 'replicatefrom'))]
+    if context.cluster.setup.is_strict and len(possible) <= 2 and 'only possible synchronous standby' in result.output:
         return
     if context.expect_success(result.status == 0, *context.cluster.nodes):
         # The command does not restart a member that is absent from the DCS.
