@@ -8,7 +8,10 @@ import Testing
 extension IntegrationTests {
     @Suite("Scaling down", .disabled(if: RealKubernetes.isUsed, "only the test API server can delay its watches"))
     struct ScalingDown {
-        @Test func `the asynchronous replica takes over, although the signals precede the watch events`() async throws {
+        @Test(arguments: [false, true])
+        func `the asynchronous replica takes over, although the signals precede the watch events`(readsFail: Bool)
+            async throws
+        {
             var options = InKubernetes.Lock.configmaps.options
             options.dynamic.append("synchronous_mode: true")
             try await TestCluster.withTestAPI(options) { cluster, api in
@@ -23,9 +26,11 @@ extension IntegrationTests {
                 api.holdWatches(node: 0)
                 let deletion: JSON = ["deletionTimestamp": "2100-01-01T00:00:00Z", "deletionGracePeriodSeconds": 120]
                 for member in leaving { try api.patch("pods", member.name, ["metadata": deletion]) }
+                if readsFail { api.add(.refuse(status: 503)) }
                 async let first: Void = leaving[0].stop()
                 async let second: Void = leaving[1].stop()
                 try await Task.sleep(for: .seconds(1))
+                api.removeFaults()
                 api.letWatchesGo(node: 0)
                 _ = try await (first, second)
 
