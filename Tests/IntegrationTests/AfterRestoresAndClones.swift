@@ -177,7 +177,12 @@ extension IntegrationTests {
             let log = try await Shell.check("cat \(folder)/agent.log")
             #expect(log.contains("is using the member name") && !log.contains("starting primary"))
             #expect(try await !Shell.run("test -e \(folder)/data/postmaster.pid").succeeded)
-            #expect(try await original.control("why").output.contains("is using the member name"))
+            // While a check of this member times out, `why` reports that instead.
+            try await eventually("why reports the clone") {
+                let output = try await original.control("why").output
+                if output.contains("is using the member name") { return true }
+                throw Missing(what: output)
+            }
         }
     }
 }
