@@ -41,6 +41,7 @@ configuration, REST API and commands.
 cp -a %{stage}/. %{buildroot}
 install -d %{buildroot}/etc/patroni %{buildroot}/usr/share/licenses/patroni-swift
 mv %{buildroot}/usr/share/doc/patroni-swift/copyright %{buildroot}/usr/share/licenses/patroni-swift/LICENSE
+install -D -m 644 %{stage}/usr/share/patroni-swift/needrestart.conf %{buildroot}/etc/needrestart/conf.d/patroni-swift.conf
 
 %check
 %{buildroot}/usr/bin/patronictl --help > /dev/null
@@ -105,6 +106,10 @@ done
 
 %files
 %dir %attr(750, root, postgres) /etc/patroni
+# needrestart is optional, so this package also owns its directories.
+%dir /etc/needrestart
+%dir /etc/needrestart/conf.d
+%config(noreplace) /etc/needrestart/conf.d/patroni-swift.conf
 /usr/bin/patroni*
 /usr/lib/systemd/system/patroni*.service
 /usr/share/bash-completion/completions/*
