@@ -19,7 +19,7 @@ class NoticesTests(unittest.TestCase):
     def setUp(self):
         self.root = Path(tempfile.mkdtemp())
         self.addCleanup(shutil.rmtree, self.root)
-        for name in ("LICENSE", "scripts/notices", "scripts/sbom", "scripts/linked_libraries.py"):
+        for name in ("LICENSE", "scripts/notices", "scripts/sbom", "scripts/build-id", "scripts/linked_libraries.py"):
             self.write(name, (PROJECT / name).read_text()).chmod(0o755)
         shutil.copytree(PROJECT / "scripts/licences", self.root / "scripts/licences")
         dependencies = [
