@@ -9,7 +9,8 @@ TEST_PROGRAM = debug/patroniPackageTests.xctest --testing-library swift-testing 
 TEST = .build/$(TEST_PROGRAM)
 RUN_TESTS = scripts/check-leftovers scripts/side-by-side
 SOURCES = Package.swift Sources Tests
-STATIC = -c release --static-swift-stdlib --scratch-path .build-release -Xlinker -s
+# Without the prefix map, the assertions of the C and C++ sources would contain the build directory.
+STATIC = -c release --static-swift-stdlib --scratch-path .build-release -Xcc '-ffile-prefix-map=$(CURDIR)=.'
 
 include Tests/tiers.mk
 
@@ -26,22 +27,23 @@ build: ## debug build of patroni and patronictl
 	scripts/build --product patronictl
 	@scripts/kept-build --save
 
+# A tree whose commit is unknown reports "+0, commit unknown", and cannot be released with `make dist`.
+release dist-arm64: export PATRONI_BUILD = $(shell scripts/build-id || echo 0.unknown)
+
 # The project's modules are always recompiled. After a change to a stored property, an incremental optimized build can link object
 # files with different layouts. Removing the build plan makes SwiftPM create the directories again.
-release dist-arm64: export PATRONI_BUILD = $(shell git rev-list --count HEAD).$(shell git rev-parse --short HEAD)
-release: ## build the static, stripped executable in dist/, as patroni and patronictl
+release: ## build the static, stripped executable in dist/, as patroni and patronictl, and its symbols
 	rm -rf .build-release/*/release/Patroni*.build .build-release/*/release/Modules/Patroni* .build-release/release.yaml
 	$(SWIFT) build $(STATIC) --product patroni
-	mkdir -p dist
-	cp .build-release/release/patroni dist/
-	ln -f dist/patroni dist/patronictl
+	scripts/split-symbols .build-release/release/patroni dist
 	scripts/notices dist/patroni dist/copyright
 	@ls -l dist
 
 package: install-dependencies release ## build a Debian package for this distribution, in dist/
 	scripts/package
 
-dist: ## build the packages, chart, SBOM and checksums in dist/, and sign them if a key is set (needs micromamba; docs/packages.md)
+dist: ## build the packages, symbols, chart, SBOM and checksums in dist/, and sign them if a key is set (needs micromamba; docs/packages.md)
+	@scripts/build-id
 	@scripts/install-sysroot .build-sysroot
 	@scripts/install-dependencies --dist
 	@scripts/sign --check
@@ -51,6 +53,7 @@ dist: ## build the packages, chart, SBOM and checksums in dist/, and sign them i
 
 dist-arm64: export CROSS_ARM64 = 1
 dist-arm64: ## the same for arm64, cross-compiled on x86-64, in dist/arm64/ (needs root and qemu-user-static)
+	@scripts/build-id
 	@scripts/install-sysroot .build-arm64/sysroot
 	@scripts/install-dependencies --dist
 	scripts/cross-build
