@@ -6,7 +6,7 @@ import textwrap
 from .checks import expect
 from .site import PROJECT, say, until
 
-NODE = r'(?:pg|dr)\d'
+NODE = r'(?:pg|dr|app)\d'
 NODES = re.compile(rf'\b[Oo]n\s+(every\s+node|{NODE}(?:(?:,|\s+and)\s+{NODE})*)')
 
 
@@ -52,7 +52,8 @@ class Page:
             names, command = self.steps[self.heading, number]
             self.pending.discard((self.heading, number))
             by_name = {machine.name: machine for machine in self.machines}
-            targets = [by_name[name] for name in names] or [machine for machine in self.machines if machine.process]
+            nodes = [machine for machine in self.machines if machine.process and not machine.name.startswith('app')]
+            targets = [by_name[name] for name in names] or nodes
             typed = shlex.quote('\n'.join(answers))
             for machine in targets:
                 output += machine.run(f'export HOME=/root; cd; exec <<< {typed}\n' + command.replace('TOKEN', token))

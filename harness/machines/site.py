@@ -17,6 +17,8 @@ PROJECT = Path(__file__).resolve().parents[2]
 ENVIRONMENT = ['env', '-i', 'PATH=/usr/sbin:/usr/bin:/sbin:/bin', 'LANG=C.UTF-8', 'DEBIAN_FRONTEND=noninteractive']
 # Programs that optional features require. The packages' own services stay disabled.
 TOOLS = 'pgbackrest iproute2 iputils-arping haproxy'
+# Packages that a page of the manual installs. They are only downloaded.
+DOWNLOADS = 'pgbouncer python3 cron prometheus curl'
 
 # The kernel's settings and clock stay out of the machine's reach.
 BOOT = r'''
@@ -247,10 +249,12 @@ class Site:
             say(f'a clean Debian 12 in {self.debian}')
             call('debootstrap', '--variant=minbase', '--include=systemd,systemd-sysv', 'bookworm', self.debian, mirror)
         # The machines have no way to a mirror, so the packages wait in apt's cache.
-        if not all(list(self.debian.glob(f'var/cache/apt/archives/{name}_*')) for name in ['etcd-server', *TOOLS.split()]):
+        cached = f'etcd-server {TOOLS} {DOWNLOADS}'.split()
+        if not all(list(self.debian.glob(f'var/cache/apt/archives/{name}_*')) for name in cached):
             shutil.copy(self.shared / 'patroni-swift.deb', self.debian / 'tmp')
             call('chroot', self.debian, *ENVIRONMENT, 'sh', '-ec',
-                 f'apt-get update; apt-get install -dy /tmp/patroni-swift.deb postgresql {TOOLS}; rm /tmp/patroni-swift.deb')
+                 f'apt-get update; apt-get install -dy /tmp/patroni-swift.deb postgresql {TOOLS} {DOWNLOADS};'
+                 ' rm /tmp/patroni-swift.deb')
 
     def install(self):
         """Once for all machines. Beside a root that is kept the result is kept, too; later runs only replace the package."""
@@ -285,7 +289,8 @@ class Site:
 
     def tell_logs(self):
         for machine in self.machines:
-            for unit in ('patroni', 'patroni-etcd', 'patroni-care', 'patroni-door', 'patroni-vip') if machine.process else ():
+            units = ('patroni', 'patroni-etcd', 'patroni-care', 'patroni-door', 'patroni-vip', 'pooler', 'pgbouncer')
+            for unit in units if machine.process else ():
                 if lines := machine.attempt(f'journalctl -q -n 12 -o cat -u {unit} | cut -c -240')[1]:
                     print(f'--- {machine.name}, {unit}\n{lines}', flush=True)
 

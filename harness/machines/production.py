@@ -1,0 +1,368 @@
+"""The setup of docs/production.md as a whole, and the PgBouncer recipe of earlier releases. Commands come from the pages."""
+
+import json
+import os
+import re
+import shlex
+import textwrap
+
+from .checks import cluster, expect, healthy, refuses, shows, sql
+from .client_tls import MEMBER_LOGINS, SERVER_CERTIFICATE, write
+from .guides import token_of
+from .pages import Page
+from .sessions import TABLE, Sessions
+from .site import PROJECT, call, say, until
+
+SETUP = '/usr/share/doc/patroni-swift/examples/pgbouncer/setup'
+# A release whose recipe copied the password hashes once, and listed the members in pooler.ini.
+EARLIER_RECIPE = 'fea339b2'
+REQUEST = 'openssl req -x509 -newkey rsa:2048 -nodes'
+
+
+def indented_blocks(text, heading):
+    """Maps the number of each step below the heading to its indented code, for pages without `sh` blocks."""
+    body = re.search(rf'(?ms)^## {re.escape(heading)}\n(.*?)(?=^## |\Z)', text)[1]
+    steps = re.findall(r'(?ms)^(\d+)\. (.*?)(?=^\S|\Z)', body)
+    steps = [(int(number), re.sub(r'(?s)```.*?```', '', step)) for number, step in steps]
+    return {number: textwrap.dedent(''.join(re.findall(r'(?m)^ {7}.*\n', step))) for number, step in steps}
+
+
+def manual(page, heading):
+    return indented_blocks((PROJECT / 'docs' / page).read_text(), heading)
+
+
+def type_in(machine, commands):
+    expect(commands.strip(), 'the step has no command')
+    return machine.run(f'export HOME=/root; cd; exec <<< y\n{commands}')
+
+
+def copy(source, path, target, name):
+    write(target, name, source.run(f'cat {path}'))
+
+
+def mount_backup_volume(node):
+    node.run('install -d -o postgres /srv/shared/backup /backup; mount --bind /srv/shared/backup /backup;'
+             " echo '/srv/shared/backup /backup none bind' >> /etc/fstab")  # fmt: skip
+
+
+class Company:
+    """A root CA with an intermediate CA, and the DNS. Both are on the application host."""
+
+    def __init__(self, host):
+        self.host = host
+        host.run(
+            f'cd /root; {REQUEST} -subj /CN=root -keyout root.key -out company-ca.crt;'
+            f' {REQUEST} -subj /CN=issuer -CA company-ca.crt -CAkey root.key -keyout issuer.key -out issuer.crt'
+        )
+
+    def issue(self, node):
+        """Leaves server.crt, server.key and server-ca.crt in the node's /root. The certificate has no IP address."""
+        name = f'{node.name}.example.com'
+        self.host.run(
+            f'cd /root; {REQUEST} -subj /CN={name} -CA issuer.crt -CAkey issuer.key -addext subjectAltName=DNS:{name}'
+            ' -addext basicConstraints=CA:false -keyout server.key -out server.crt; cat issuer.crt >> server.crt;'
+            f" sed -i '/ {name}$/d' /etc/hosts; echo {node.address} {name} >> /etc/hosts"
+        )
+        for source, target in (('server.crt', 'server.crt'), ('server.key', 'server.key'), ('company-ca.crt', 'server-ca.crt')):
+            copy(self.host, f'/root/{source}', node, f'/root/{target}')
+
+
+def install_certificates(nodes):
+    steps = manual('client-tls.md', "Using your company's CA")
+    for node in nodes:
+        type_in(node, steps[1])
+    for node in nodes:
+        write(node, '/etc/patroni/tls-logins.yml', MEMBER_LOGINS)
+        node.run('systemctl reload patroni')
+    for node in nodes:
+        type_in(node, steps[3])
+        write(node, '/etc/patroni/tls-server.yml', SERVER_CERTIFICATE)
+        node.run('systemctl reload patroni')
+
+
+def restrict_access(node):
+    rules = manual('install.md', 'Restricting access with pg_hba')[1]
+    text, count = re.subn(r'(?m)^  pg_hba:\n( +- .*\n)+', textwrap.indent(rules, '  '), node.run('cat /etc/patroni/patroni.yml'))
+    expect(count == 1, 'patroni.yml has no pg_hba')
+    write(node, '/etc/patroni/patroni.yml', text)
+    preflight = 'runuser -u postgres -- patroni preflight /etc/patroni'
+    node.run(f'{preflight}; systemctl reload patroni')
+    shows(node, preflight, 'accepted by PostgreSQL')
+
+
+def serves(client, node, certificate):
+    """Waits until PostgreSQL and PgBouncer on the node both present the certificate in that file of the node."""
+    wanted = node.run(f'openssl x509 -noout -fingerprint -in {certificate}')
+    for port in (5432, 6432):
+        command = f'openssl s_client -connect {node.address}:{port} -starttls postgres 2>&1 | openssl x509 -noout -fingerprint'
+        shows(client, command, wanted.strip())
+
+
+def allow_prometheus(host):
+    # The test machines lack the terminal devices that systemd copies into a private /dev.
+    host.run('mkdir /etc/systemd/system/prometheus.service.d')
+    write(host, '/etc/systemd/system/prometheus.service.d/devices.conf', '[Service]\nPrivateDevices=false\n')
+
+
+def set_up_prometheus(host, node):
+    steps = manual('monitoring.md', 'Setting up Prometheus')
+    allow_prometheus(host)
+    # The nodes have no SSH server for step 1.
+    host.run('cp -r /usr/share/doc/patroni-swift/examples/prometheus /root')
+    copy(node, '/etc/patroni/tls/ca.crt', host, '/root/ca.crt')
+    for number in (2, 3, 4):
+        type_in(host, steps[number])
+    until(lambda: type_in(host, steps[5]))
+
+
+def monitors(host, nodes, alert=None):
+    """Waits until Prometheus scrapes exactly these nodes, and has the alert or otherwise none, not even a pending one."""
+
+    def query(expression):
+        return json.loads(host.run(f'promtool query instant -o json http://localhost:9090 {shlex.quote(expression)}'))
+
+    def check():
+        scraped = {row['metric']['instance'] for row in query('up{job="patroni"} == 1')}
+        expect(scraped == {f'{node.address}:8008' for node in nodes}, f'Prometheus scrapes {scraped}')
+        # The test itself changes the primary often.
+        alerts = {row['metric']['alertname'] for row in query('ALERTS')} - {'PatroniChangesPrimaryOften'}
+        expect(alert in alerts if alert else not alerts, f'the alerts are {alerts}')
+
+    until(check, 240)
+    say(f'Prometheus scrapes {len(nodes)} members, with {alert or "no alert"}')
+
+
+def spread(conninfo):
+    """Nine connection strings with rotated host lists, so that every PgBouncer has clients."""
+    hosts = re.search(r'host=(\S+)', conninfo)[1].split(',')
+    return [f'{conninfo} host={",".join(hosts[first:] + hosts[:first])}' for first in range(3) for _ in range(3)]
+
+
+def switch_over(nodes, candidate):
+    if healthy(nodes) is not candidate:
+        until(lambda: candidate.run(f'patronictl switchover --force --candidate {candidate.name} | grep Successfully'))
+    expect(healthy(nodes) is candidate, f'{candidate.name} is not the primary')
+
+
+def rotate(node):
+    commands = re.search(r'(?m)^    patroni rotate ca\n    patroni rotate passwords\n', (PROJECT / 'docs/rotation.md').read_text())
+    for command in commands[0].splitlines():
+        type_in(node, command)
+
+
+def follow_checklist(page, nodes, app, company):
+    """Runs everything before the section on testing, and returns the application's connection string."""
+    page.section('Create the cluster')
+    page.run(3, token=token_of(page.run(1, 2)))
+    page.run(4)
+    for node in nodes:
+        company.issue(node)
+    install_certificates(nodes)
+    for node in nodes:
+        restrict_access(node)
+    page.section('Connect the application')
+    page.run(1, 2)
+    expect(page.run(3).strip() == nodes[0].address, 'the query has not reached the primary')
+    conninfo = ' '.join(shlex.split(page.steps[page.heading, 3][1])[1].split()).replace('sslrootcert=', 'sslrootcert=/root/')
+    app.run(f'psql "{conninfo}" -c "{TABLE}"')
+    set_up_prometheus(app, nodes[0])
+    return conninfo
+
+
+def roles_follow(leader, app, conninfo):
+    def logs_in(password, expected):
+        for each in spread(conninfo)[::3]:
+            command = f"psql -w '{each} user=late password={password} dbname=app' -c 'SELECT 1'"
+            until(lambda command=command: expect((app.attempt(command)[0] == 0) == expected, f'{command}: wrong result'))
+
+    sql(leader, "CREATE ROLE late LOGIN PASSWORD 'first'")
+    logs_in('first', True)
+    sql(leader, "ALTER ROLE late PASSWORD 'second'")
+    logs_in('second', True)
+    logs_in('first', False)
+    for change in ('NOLOGIN', "VALID UNTIL '2000-01-01'", 'SUPERUSER', 'REPLICATION'):
+        sql(leader, f'ALTER ROLE late {change}')
+        logs_in('second', False)
+        sql(leader, "ALTER ROLE late LOGIN NOSUPERUSER NOREPLICATION VALID UNTIL 'infinity'")
+        logs_in('second', True)
+
+
+def renew_certificate(node, app, company):
+    company.issue(node)
+    say('a certificate without its key does not reach PgBouncer')
+    before = node.run('cat /var/lib/pooler/tls.ini')
+    node.run('install -m 640 -g postgres /root/server.crt /etc/patroni/tls/')
+    shows(node, 'journalctl -u pooler', 'could not load the certificates')
+    expect(node.run('cat /var/lib/pooler/tls.ini') == before, 'tls.ini has changed')
+    type_in(node, manual('client-tls.md', "Using your company's CA")[3] + 'systemctl reload patroni')
+    serves(app, node, '/root/server.crt')
+
+
+def replace_pg1(site, survivors, app, company):
+    """The new node has another address. Returns the three nodes."""
+    new = site.machine('pg1', 4)
+    mount_backup_volume(new)
+    checklist = Page('production.md', [new])
+    checklist.section('Create the cluster')
+    checklist.run(1)
+    nodes = [new, *survivors]
+    page = Page('node-maintenance.md', nodes)
+    page.section('Replacing a failed node')
+    page.wait_for(5, 'pg1', token=token_of(page.run(1, 2, 4)))
+    company.issue(new)
+    install_certificates([new])
+    page.run(7)
+    page.wait_for(8, 'Ready')
+    app.run(f"sed -i 's/10.0.0.1:/{new.address}:/' /etc/prometheus/prometheus.yml; systemctl reload prometheus")
+    return nodes
+
+
+def production(site):
+    nodes = pg1, pg2, pg3 = [site.machine(f'pg{number}', number) for number in (1, 2, 3)]
+    app = site.machine('app1', 20)
+    company = Company(app)
+    for node in nodes:
+        mount_backup_volume(node)
+    page = Page('production.md', [*nodes, app])
+    with page:
+        conninfo = follow_checklist(page, nodes, app, company)
+        with Sessions(app, spread(conninfo)) as sessions:
+            page.section('Test before you go live')
+            with sessions.during('backup and restore test'):
+                page.run(1)
+                page.wait_for(2, '^Ready')
+            monitors(app, nodes)
+            with sessions.during('switchover'):
+                page.run(3)
+                expect(healthy(nodes) is pg2, 'pg2 is not the primary')
+            with sessions.during('failure of pg2, the primary', disconnects=True):
+                until(lambda: pg2.run('patronictl ready'))
+                pg2.die()
+            with sessions.during('return of pg2'):
+                pg2.boot()
+                leader = healthy(nodes, nodes)
+            sessions.verify(leader)
+    with Sessions(app, spread(conninfo)) as sessions:
+        with sessions.during('role changes and a renewed certificate'):
+            roles_follow(leader, app, conninfo)
+            renew_certificate(leader, app, company)
+        with sessions.during('rolling restart'):
+            leader.run('patronictl restart shop --rolling --force')
+            switch_over(nodes, pg1)
+        with sessions.during('failure of pg1, the primary', disconnects=True):
+            until(lambda: pg1.run('patronictl ready'))
+            pg1.die()
+        monitors(app, [pg2, pg3], 'PatroniSilent')
+        with sessions.during('replacement of pg1'):
+            nodes = replace_pg1(site, [pg2, pg3], app, company)
+        with Sessions(app, spread(conninfo)) as later:
+            operate_after_replacement(nodes, app, sessions, later)
+            for each in (sessions, later):
+                each.verify(healthy(nodes, nodes))
+    nodes[0].run('patronictl backup && patronictl restore --verify')
+    monitors(app, nodes)
+
+
+def operate_after_replacement(nodes, app, sessions, later):
+    """`later` includes clients of the new node's PgBouncer."""
+    new, pg2, pg3 = nodes
+    with sessions.during('switchover to the new node'), later.during('the same, for later sessions'):
+        switch_over(nodes, new)
+    with sessions.during('rotation'), later.during('the same, for later sessions'):
+        rotate(pg2)
+        copy(pg2, '/etc/patroni/tls/ca.crt', app, '/etc/prometheus/patroni-ca.crt')
+    with sessions.during('switchover after the rotation'), later.during('the same, for later sessions'):
+        switch_over(nodes, pg2)
+    with sessions.during('stopped agent, then a switchover'), later.during('the same, for later sessions'):
+        pg3.run('systemctl stop patroni; sleep 12')
+        switch_over([new, pg2], new)
+        pg3.run('systemctl start patroni')
+    for node in nodes:
+        node.run('grep -q 10.0.0.4 /var/lib/pooler/members; test "$(wc -w < /var/lib/pooler/members)" = 3')
+        serves(app, node, '/root/server.crt')
+
+
+def follow_earlier_recipe(nodes):
+    def earlier(name):
+        return call('git', '-C', PROJECT, 'show', f'{EARLIER_RECIPE}:examples/pgbouncer/{name}')
+
+    steps = indented_blocks(earlier('README.md'), 'Setup')
+    for node in nodes:
+        node.run('mkdir /root/earlier')
+        for name in ('pooler', 'pooler.ini', 'pooler.service', 'pgbouncer.ini'):
+            write(node, f'/root/earlier/{name}', earlier(name))
+        commands = ''.join(steps[number] for number in range(1, 6))
+        type_in(node, commands.replace(SETUP.removesuffix('/setup'), '/root/earlier'))
+
+
+def pooler_upgrade(site):
+    nodes, _ = cluster(site, 3, options='--synchronous --vip 10.0.0.10/24')
+    pg1, pg2, pg3 = nodes
+    app = site.machine('app1', 20)
+    sql(healthy(nodes), "CREATE ROLE app LOGIN PASSWORD 'app'")
+    sql(pg1, 'CREATE DATABASE app OWNER app')
+    healthy(nodes)
+    refuses(pg1, SETUP, 'is not installed')
+    follow_earlier_recipe(nodes)
+    copy(pg1, '/etc/patroni/tls/ca.crt', app, '/root/ca.crt')
+    login = 'port=6432 user=app password=app sslmode=verify-full sslrootcert=/root/ca.crt connect_timeout=5'
+    conninfo = f'host={",".join(node.address for node in nodes)} {login}'
+    app.run(f'psql "{conninfo}" -c "{TABLE}"')
+    with Sessions(app, spread(conninfo)) as sessions:
+        with sessions.during('switchover with the earlier recipe'):
+            switch_over(nodes, pg2)
+        with sessions.during('the current pooler with the earlier settings'):
+            for node in nodes:
+                node.run(f'install {SETUP.replace("setup", "pooler")} /usr/local/bin; systemctl restart pooler')
+            switch_over(nodes, pg3)
+        refuses(pg1, SETUP, 'has been edited')
+        refuses(pg1, f'echo "postgresql: {{before_stop: /bin/true}}" > /etc/patroni/own.yml; {SETUP}', 'already sets before_stop')
+        with sessions.during('setup --replace on one node, a switchover, and setup on the others'):
+            pg1.run(f'rm /etc/patroni/own.yml; {SETUP} --replace')
+            switch_over(nodes, pg1)
+            for node in nodes:
+                expect('through the virtual IP' in node.run(f'{SETUP} --replace', loud=True), 'setup does not warn')
+            pg1.run(f"echo '; mine' | tee -a /etc/pooler.ini /etc/pgbouncer/pgbouncer.ini; {SETUP};"
+                    ' grep mine /etc/pooler.ini; grep mine /etc/pgbouncer/pgbouncer.ini')  # fmt: skip
+        with sessions.during("rotation, with the cluster's CA"):
+            rotate(pg1)
+            for node in nodes:
+                serves(app, node, '/etc/patroni/tls/member.pem')
+            copy(pg1, '/etc/patroni/tls/ca.crt', app, '/root/ca.crt')
+        with (
+            Sessions(app, [f'host=10.0.0.10 {login}'] * 9) as moved,
+            moved.during('switchover, through the virtual IP', disconnects=True),
+            sessions.during('the same switchover, with a host list'),
+        ):
+            switch_over(nodes, pg2)
+        with sessions.during("change to a company's CA"):
+            company = Company(app)
+            for node in nodes:
+                company.issue(node)
+            install_certificates(nodes)
+            for node in nodes:
+                serves(app, node, '/root/server.crt')
+            switch_over(nodes, pg3)
+        sessions.verify(pg3)
+
+
+def playground(site):
+    """Not a test. Provides the checklist's prerequisites until the process is interrupted."""
+    app = site.machine('app1', 20)
+    company = Company(app)
+    nodes = [site.machine(f'pg{number}', number) for number in (1, 2, 3, 4)]
+    allow_prometheus(app)
+    for node in nodes:
+        mount_backup_volume(node)
+        company.issue(node)
+    say('Certificates are in /root, /srv/shared is shared instead of scp, and pg4 is a spare node.')
+    say(f'To switch a machine off or on, write its name to {site.work}/power. "kill {os.getpid()}" removes all machines.')
+    os.mkfifo(site.work / 'power')
+    while True:
+        for machine in site.machines:
+            if machine.process:
+                say(f'{machine.name}, {machine.address}: nsenter -t {machine.first} -m -u -i -n -p -r -w env -i HOME=/root bash -l')
+        names = (site.work / 'power').read_text().split()
+        for machine in site.machines:
+            if machine.name in names:
+                (machine.die if machine.process else machine.boot)()
