@@ -257,6 +257,10 @@ def production(site):
             nodes = replace_pg1(site, [pg2, pg3], app, company)
         with Sessions(app, spread(conninfo)) as later:
             operate_after_replacement(nodes, app, sessions, later)
+            for node in nodes:
+                # A host list would hide a PgBouncer that accepts no connections.
+                reached = app.run(f'psql "{conninfo} host={node.name}.example.com" -Atc "SELECT inet_server_addr()"').strip()
+                expect(reached == nodes[0].address, f'the PgBouncer on {node.name} routes to {reached}')
             for each in (sessions, later):
                 each.verify(healthy(nodes, nodes))
     nodes[0].run('patronictl backup && patronictl restore --verify')
