@@ -16,6 +16,7 @@
 #include <sys/eventfd.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
+#include <sys/timerfd.h>
 #include <unistd.h>
 
 #ifndef SYS_pidfd_send_signal
@@ -189,6 +190,13 @@ uint64_t cplatform_watch_next(int watch) {
 }
 
 int cplatform_eventfd(void) { return eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK); }
+
+int cplatform_timer_create(void) { return timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC); }
+
+void cplatform_timer_set(int timer, int64_t nanoseconds) {
+    struct itimerspec value = {.it_value = {.tv_sec = nanoseconds / 1000000000, .tv_nsec = nanoseconds % 1000000000}};
+    timerfd_settime(timer, TFD_TIMER_ABSTIME, &value, NULL);
+}
 
 int cplatform_pipe(int ends[2]) { return pipe2(ends, O_CLOEXEC); }
 

@@ -11,7 +11,7 @@ package protocol TimeSource: Sendable {
     /// Sleeps until the deadline. Returns early, without an error, if the task is cancelled.
     func sleep(until deadline: Moment) async
     /// Calls the handler at `deadline` unless the alarm is cancelled first. If the cancellation coincides with the
-    /// deadline, the handler might still run.
+    /// deadline, the handler might still run. The handler must not block.
     func alarm(at deadline: Moment, _ handler: @escaping @Sendable () -> Void) -> Alarm
 }
 
@@ -67,17 +67,18 @@ package struct SystemClock: TimeSource {
         return .seconds(Int64(time.tv_sec)) + .nanoseconds(Int64(time.tv_nsec))
     }
 
-    /// Sleeps until the deadline. If the deadline passes while the system is suspended, the sleep ends as soon as the
-    /// system resumes, because `ContinuousClock` uses `CLOCK_BOOTTIME` timers.
     package func sleep(until deadline: Moment) async {
-        // For an infinite deadline, wait for cancellation without a timer. Swift's runtime frees a timer only when it
-        // expires, even if the sleep is cancelled.
-        if deadline >= .distantFuture {
-            let (stream, continuation) = AsyncStream<Void>.makeStream()
-            for await _ in stream {}
-            return continuation.finish()
+        guard deadline > now else { return }
+        let cancellation = PendingValue<Void>()
+        await withTaskCancellationHandler {
+            _ = await cancellation.value(by: deadline, time: self)
+        } onCancel: {
+            cancellation.resolve(())
         }
-        let remaining = deadline - now
-        if remaining > .zero { try? await Task.sleep(for: remaining, tolerance: .zero, clock: .continuous) }
+    }
+
+    /// If the deadline passes while the system is suspended, the handler runs as soon as the system resumes.
+    package func alarm(at deadline: Moment, _ handler: @escaping @Sendable () -> Void) -> Alarm {
+        TimerQueue.shared.schedule(at: deadline, handler)
     }
 }

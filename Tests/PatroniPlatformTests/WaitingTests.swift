@@ -1,8 +1,10 @@
 // Waiting for what may never come.
 
+import Dispatch
 import FoundationEssentials
 import Glibc
 import PatroniSupport
+import Synchronization
 import SystemPackage
 import TestSupport
 import Testing
@@ -29,10 +31,34 @@ import Testing
         #expect(await withDeadline(time.now + .seconds(3600)) { 7 } == 7)
     }
 
-    @Test func `a cancelled alarm does not fire`() async {
-        let fired = PendingValue<Bool>()
-        time.alarm(at: time.now + .seconds(600)) { fired.resolve(true) }.cancel()
-        #expect(await fired.value(by: time.now + .milliseconds(200), time: time) == nil)
+    @Test func `alarms fire in the order of their deadlines, never early, and not after a cancellation`() async {
+        let fired = Mutex<[Int]>([])
+        let done = PendingValue<Bool>()
+        let (queue, release) = (TimerQueue(), DispatchSemaphore(value: 0))
+        // No alarm can fire before all have been scheduled.
+        _ = queue.schedule(at: Moment(nanoseconds: 0)) { release.wait() }
+        let start = time.now
+        let alarms = [30, -5, 10, 600_000, 20, 40].map { delay in
+            queue.schedule(at: start + .milliseconds(delay)) { [time] in
+                fired.withLock { $0.append(time.now >= start + .milliseconds(delay) ? delay : .min) }
+                if delay == 40 { done.resolve(true) }
+            }
+        }
+        alarms[2].cancel()
+        release.signal()
+        #expect(await done.value(by: time.now + .seconds(60), time: time) == true)
+        #expect(fired.withLock { $0 } == [-5, 20, 30, 40])
+        alarms[3].cancel()
+    }
+
+    @Test func `cancelling an alarm releases its handler`() {
+        var captured: PendingValue<Bool>? = PendingValue()
+        weak let reference = captured
+        let alarm = time.alarm(at: time.now + .seconds(600)) { [captured] in captured?.resolve(true) }
+        captured = nil
+        #expect(reference != nil)
+        alarm.cancel()
+        #expect(reference == nil)
     }
 
     @Test func `only cancellation ends a sleep without a deadline`() async {

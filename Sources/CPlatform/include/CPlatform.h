@@ -74,6 +74,12 @@ uint64_t cplatform_watch_next(int watch);
 // Creates a close-on-exec, non-blocking eventfd(2). Returns -1 with errno set on failure.
 int cplatform_eventfd(void);
 
+// Creates a close-on-exec, blocking timerfd on CLOCK_BOOTTIME. Returns -1 with errno set on failure.
+int cplatform_timer_create(void);
+
+// Sets the absolute time at which the timer expires. Zero disarms it.
+void cplatform_timer_set(int timer, int64_t nanoseconds);
+
 // Sets the soft RLIMIT_FSIZE of a process to zero, so that every write to a file fails. Unblocking changes only a limit of zero,
 // to the caller's own limit. Returns 0, or -1 with errno.
 int cplatform_block_file_writes(int pid, int is_blocked);
