@@ -22,10 +22,13 @@ final class ConnectionTable: Sendable {
     private struct Table {
         var entries: [ObjectIdentifier: Entry] = [:]
         var sequenceNumber: UInt64 = 0
-        var isTimerRunning = false
+        var nextCheck = Moment.distantFuture
     }
 
     private let table = Mutex(Table())
+    private let time: any TimeSource
+
+    init(time: any TimeSource) { self.time = time }
 
     var count: Int { table.withLock { $0.entries.count } }
     var channels: [any Channel] { table.withLock { $0.entries.values.map(\.channel) } }
@@ -53,6 +56,7 @@ final class ConnectionTable: Sendable {
             return (true, evicted)
         }
         for channel in evicted { channel.close(promise: nil) }
+        if isAdmitted { scheduleTimeoutCheck(by: deadline, on: channel.eventLoop) }
         return isAdmitted
     }
 
@@ -71,31 +75,37 @@ final class ConnectionTable: Sendable {
             table.entries.values[place].idleSinceSequenceNumber = since
             table.entries.values[place].deadline = deadline
         }
+        scheduleTimeoutCheck(by: deadline, on: channel.eventLoop)
     }
 
     // MARK: Timeouts
 
-    private static let timeoutCheckInterval: Duration = .milliseconds(200)
+    /// The lower bound limits the cost of many connections. The upper bound limits the lifetime of a superseded timer.
+    private static let checkDelays = Duration.milliseconds(200)...Duration.seconds(60)
 
-    /// Starts the timer that checks all connections for timeouts several times per second. The timer stops when no
-    /// connections are left.
-    func startTimer(on loop: any EventLoop, _ time: any TimeSource) {
-        let isFirst = table.withLock { table in
-            defer { table.isTimerRunning = true }
-            return !table.isTimerRunning
+    /// Ensures that all connections are checked for timeouts by `deadline`.
+    private func scheduleTimeoutCheck(by deadline: Moment, on loop: any EventLoop) {
+        let now = time.now
+        let delay = min(max(deadline - now, Self.checkDelays.lowerBound), Self.checkDelays.upperBound)
+        let due = now + delay
+        let isEarlier = table.withLock { table in
+            defer { table.nextCheck = min(table.nextCheck, due) }
+            return due < table.nextCheck
         }
-        if isFirst { scheduleTimeoutCheck(loop, time) }
+        guard isEarlier else { return }
+        loop.scheduleTask(in: .nanoseconds(delay.inNanoseconds)) { [self] in checkTimeouts(dueAt: due, on: loop) }
     }
 
-    private func scheduleTimeoutCheck(_ loop: any EventLoop, _ time: any TimeSource) {
-        loop.scheduleTask(in: .nanoseconds(Self.timeoutCheckInterval.inNanoseconds)) { [self] in
-            let now = time.now
-            let (late, shouldContinue) = table.withLock { table in
-                table.isTimerRunning = !table.entries.isEmpty
-                return (table.entries.values.filter { $0.deadline <= now }.map(\.channel), table.isTimerRunning)
-            }
-            for channel in late { channel.pipeline.fireUserInboundEventTriggered(ConnectionTimeoutEvent()) }
-            if shouldContinue { scheduleTimeoutCheck(loop, time) }
+    private func checkTimeouts(dueAt due: Moment, on loop: any EventLoop) {
+        let entries = table.withLock { table -> [Entry] in
+            guard table.nextCheck == due else { return [] }
+            table.nextCheck = .distantFuture
+            return Array(table.entries.values)
+        }
+        if let earliest = entries.map(\.deadline).min() { scheduleTimeoutCheck(by: earliest, on: loop) }
+        let now = time.now
+        for entry in entries where entry.deadline <= now {
+            entry.channel.pipeline.fireUserInboundEventTriggered(ConnectionTimeoutEvent())
         }
     }
 }

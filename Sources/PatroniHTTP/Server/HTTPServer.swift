@@ -195,7 +195,6 @@ package actor HTTPServer {
         else {
             throw ChannelError.eof
         }
-        state.connections.startTimer(on: channel.eventLoop, state.time)
         channel.closeFuture.whenComplete { _ in state.connections.remove(channel) }
         try channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
         try channel.syncOptions?.setOption(.maxMessagesPerRead, value: 1)

@@ -16,13 +16,14 @@ final class HTTPServerState: Sendable {
 
     let handler: any RequestHandler
     let time: any TimeSource
-    let connections = ConnectionTable()
+    let connections: ConnectionTable
     private let currentSettings: Mutex<Settings?> = Mutex(nil)
     private let stopping = Mutex(false)
 
     init(handler: any RequestHandler, time: any TimeSource) {
         self.handler = handler
         self.time = time
+        connections = ConnectionTable(time: time)
     }
 
     var settings: Settings? { currentSettings.withLock { $0 } }
