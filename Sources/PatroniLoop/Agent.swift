@@ -98,6 +98,7 @@ package actor Agent {
     }
 
     package var localConfiguration: AgentConfiguration { loop.state.config.local }
+    package func localConfigurationUpdates() -> AsyncStream<AgentConfiguration> { loop.state.config.updates() }
     package var configuration: LayeredConfiguration { loop.state.config.layered }
     var isConfigurationFileRejected: Bool { loop.state.config.isFileRejected }
     var cluster: Cluster? { loop.state.cluster.current }

@@ -54,10 +54,7 @@ struct PatroniProgram: Sendable {
     }
 
     private func runAgent() async throws(StartFailure) -> Int32 {
-        let version = await offPool { [localConfiguration] in
-            DataDirectoryVersion.read(localConfiguration.postgres.dataDirectory)
-        }
-        if let obstacle = version.flatMap(OldestSupportedVersion.unsupportedReason) { throw StartFailure(obstacle) }
+        try await requireSupportedDataDirectory()
         let signals = try signalStream()
         // This check must precede the guards, which replace the fencer of the data directory.
         if await LocalAgentProbe(localConfiguration).listener(timeout: .seconds(1)) == .thisMember {
@@ -81,7 +78,7 @@ struct PatroniProgram: Sendable {
         let backups = BackupService(status: ports.status, logger: Logger(label: "patroni.backup")) {
             await agent.localConfiguration
         }
-        let backingUp = Task { await backups.run() }
+        let backingUp = startService(of: agent, if: { $0.backup.shared != nil }) { await backups.run() }
         let serviceReporting = Task { await serviceReporter?.reportPeriodically(for: agent) }
         defer {
             serviceReporting.cancel()
@@ -104,8 +101,10 @@ struct PatroniProgram: Sendable {
         serviceReporter?.enter(.running)
         let handover = VirtualIPHandover(
             status: ports.status, backend: AgentBackend(agent: agent), time: time, log: log)
-        let handingOver = Task { await handover.run() }
-        let testing = Task { await RestoreTestScheduler(verifier, for: agent).run() }
+        let handingOver = startService(of: agent, if: { $0.virtualIP != nil }) { await handover.run() }
+        let testing = startService(of: agent, if: { $0.backup.shared != nil }) {
+            await RestoreTestScheduler(verifier, for: agent).run()
+        }
         let notifying = Task {
             await server.monitorProblems(notifying: agent.ports.notifier) {
                 await agent.configuration.local.notifications != NotificationSettings()
@@ -122,6 +121,24 @@ struct PatroniProgram: Sendable {
         await offPool { recorder.flush(by: SystemClock().now + .seconds(1)) }
         if case .halted = end { return 1 }
         return 0
+    }
+
+    private func requireSupportedDataDirectory() async throws(StartFailure) {
+        let version = await offPool { [localConfiguration] in
+            DataDirectoryVersion.read(localConfiguration.postgres.dataDirectory)
+        }
+        if let obstacle = version.flatMap(OldestSupportedVersion.unsupportedReason) { throw StartFailure(obstacle) }
+    }
+
+    /// Runs a polling service from the moment at which it is first configured, so that an unused one costs no CPU time.
+    private func startService(
+        of agent: Agent, if isConfigured: @escaping @Sendable (AgentConfiguration) -> Bool,
+        _ run: @escaping @Sendable () async -> Void
+    ) -> Task<Void, Never> {
+        Task {
+            _ = await agent.localConfigurationUpdates().contains(where: isConfigured)
+            await run()
+        }
     }
 
     /// Closes the DCS clients and waits for running callbacks. Both steps have timeouts, so that an unresponsive DCS or
@@ -169,13 +186,12 @@ struct PatroniProgram: Sendable {
     /// repeated only when the PostgreSQL settings change.
     private func monitorHBALockout(_ agent: Agent) async {
         var checked: PostgresSettings?
-        while !Task.isCancelled {
-            let postgres = await agent.localConfiguration.postgres
+        for await local in await agent.localConfigurationUpdates() {
+            let postgres = local.postgres
             if postgres != checked, let access = await AgentHBACheck.strictest(postgres), access.verdict == .denied {
                 log.warning("\(access.denialMessage). HINT: Run \"patroni preflight\" to see which rule to add.")
             }
             checked = postgres
-            await time.sleep(until: time.now + .seconds(10))
         }
     }
 

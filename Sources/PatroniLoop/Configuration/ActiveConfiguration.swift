@@ -13,6 +13,7 @@ final class ActiveConfiguration {
     private(set) var layered: LayeredConfiguration
     /// Whether the last reload has rejected the configuration file.
     private(set) var isFileRejected = false
+    private var observers: [AsyncStream<AgentConfiguration>.Continuation] = []
 
     private let host: any AgentHost
     private let time: any TimeSource
@@ -29,10 +30,26 @@ final class ActiveConfiguration {
     var local: AgentConfiguration { layered.effective.agent }
     var settings: ClusterSettings { layered.effective.cluster }
 
+    /// Yields the current value of ``local``, and the latest one after each change.
+    func updates() -> AsyncStream<AgentConfiguration> {
+        AsyncStream(bufferingPolicy: .bufferingNewest(1)) { observer in
+            observer.yield(local)
+            observers.append(observer)
+        }
+    }
+
+    private func notifyObservers() {
+        for observer in observers { observer.yield(local) }
+    }
+
     /// Adopts the dynamic configuration and returns whether it has changed. An invalid configuration is rejected as a whole
     /// (HA-020, CFG-019).
     func adopt(_ stored: StoredConfiguration) -> Bool {
-        do throws(ConfigurationError) { return try layered.adopt(stored) } catch {
+        do throws(ConfigurationError) {
+            guard try layered.adopt(stored) else { return false }
+            notifyObservers()
+            return true
+        } catch {
             log.error("invalid dynamic configuration in the DCS, keeping the last valid configuration: \(error)")
             return false
         }
@@ -47,6 +64,7 @@ final class ActiveConfiguration {
             previous = settings
             if try layered.adopt(loaded) {
                 log.info("Reloading local configuration.")
+                notifyObservers()
             } else {
                 log.info("No local configuration items changed.")
             }
