@@ -23,13 +23,19 @@ package struct PostgresTLSCheck {
                 message: "PostgreSQL on \(name) could not restart, because \(error.explanation).",
                 advice: "Correct the file, and reload PostgreSQL.")
         }
-        guard let warning = chain.first.flatMap({ CertificateValidity($0).validityWarning(at: now) }) else {
+        // A CA bundle can contain expired certificates that are no longer needed.
+        let authorities = files.certificateAuthority.flatMap { try? NIOSSLCertificate.fromPEMFile($0) } ?? []
+        let newestAuthority = authorities.map(CertificateValidity.init).max { $0.end < $1.end }
+        let finding: String
+        if let warning = chain.first.flatMap({ CertificateValidity($0).validityWarning(at: now) }) {
+            finding = "TLS certificate of PostgreSQL on \(name), \"\(files.certificate)\", \(warning)"
+        } else if let path = files.certificateAuthority, let warning = newestAuthority?.validityWarning(at: now) {
+            finding = "CA certificate of PostgreSQL on \(name), \"\(path)\", \(warning)"
+        } else {
             return nil
         }
         return ClusterProblem(
-            .serverCertificate, on: name,
-            message: "The TLS certificate of PostgreSQL on \(name), \"\(files.certificate)\", \(warning).",
-            advice: "Renew it, and reload PostgreSQL.")
+            .serverCertificate, on: name, message: "The \(finding).", advice: "Renew it, and reload PostgreSQL.")
     }
 
     /// Returns the certificates, if they can be parsed.

@@ -17,12 +17,12 @@ import Testing
 private final class Certificates {
     let directory: String
 
-    init() throws {
+    init(days: Int = 2) throws {
         var template = Array("/tmp/patroni-tls-XXXXXX".utf8CString)
         let made = try #require(mkdtemp(&template))
         directory = String(cString: made)
         try openssl(
-            "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 -subj /CN=authority -keyout ca.key -out ca.crt"
+            "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days \(days) -subj /CN=authority -keyout ca.key -out ca.crt"
         )
     }
 
@@ -348,8 +348,9 @@ private func get(_ client: HTTPTransport, _ port: Int) async throws -> String {
 
 @Suite struct PostgresTLSCheckTests {
     @Test func `files that would prevent a restart are reported, and so is an expiry`() throws {
-        let files = try Certificates()
+        let files = try Certificates(days: 200)
         for name in ["one", "two"] { _ = try files.issue(name, days: 100) }
+        _ = try files.issue("lasting", days: 1000)
         _ = try files.issue("locked", password: "secret", days: 100)
         func message(_ certificate: String, _ key: String, hasCommand: Bool = false, inDays days: Int = 0) -> String? {
             let paths = ServerTLSFiles(
@@ -360,6 +361,7 @@ private func get(_ client: HTTPTransport, _ port: Int) async throws -> String {
         }
         #expect(message("one.crt", "one.key") == nil)
         #expect(message("one.crt", "one.key", inDays: 90)?.contains("expires on") == true)
+        #expect(message("lasting.crt", "lasting.key", inDays: 300)?.hasPrefix("The CA certificate") == true)
         #expect(message("one.crt", "two.key")?.contains("does not match") == true)
         #expect(message("one.crt", "none.key")?.contains("cannot read ssl_key_file") == true)
         #expect(message("one.key", "one.key")?.contains("not a complete PEM certificate") == true)
