@@ -44,6 +44,29 @@ import Testing
         }
     }
 
+    @Test func `a failover is sent with the cause that the former leader has recorded`() async throws {
+        var snapshot = StatusSnapshot.primary()
+        snapshot.cluster = threeMembers()
+        func page(_ member: String, before: JSON, after: JSON, began: Int, _ text: String) -> JSON {
+            let at = JSON.string("2026-01-02T03:04:0\(began)+00:00")
+            let change: JSON = [
+                "member": .string(member), "before": before, "after": after, "began": at,
+                "ended": "2026-01-02T03:04:09+00:00", "steps": [["at": at, "text": .string(text), "kind": "other"]],
+            ]
+            return ["recent": [], "leader_changes": [change]]
+        }
+        try await withAPI(snapshot) { api in
+            api.backend.change {
+                $0.whyResponses["p1"] = page(
+                    "p1", before: ["role": "leader"], after: ["role": "follower", "leader": "p2"], began: 1, "frozen")
+                $0.whyResponses["p2"] = page(
+                    "p2", before: ["role": "follower", "leader": "p1"], after: ["role": "leader"], began: 5, "promoted")
+            }
+            let changes = try await Self.events(api, count: 1) { _ in }.first?["changes"]?.array
+            #expect(changes?.first { $0["member"] == "p2" }?["cause"] == "on p1: frozen")
+        }
+    }
+
     @Test func `who looks does not keep the server from stopping`() async throws {
         try await withAPI { api in
             let began = Mutex(false)

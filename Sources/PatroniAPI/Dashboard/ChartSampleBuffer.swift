@@ -17,14 +17,13 @@ struct ChartSampleBuffer {
         if let cluster = snapshot.cluster {
             sample["leader"] = JSON(cluster.leaderName?.text)
             sample["wal"] = cluster.status.leaderLSN.map { .int(Int64(clamping: $0.rawValue)) } ?? .null
-            let lags = ClusterOverview(cluster: cluster, settings: snapshot.settings).rows.compactMap { row in
-                if case .known(_, let lag)? = row.progress?.furthest {
-                    (row.name.text, JSON.int(lag.bytes))
-                } else {
-                    nil
+            let lags = cluster.members.compactMap { member -> (String, JSON)? in
+                guard member.name != cluster.leader?.name, let position = member.position, position != .zero else {
+                    return nil
                 }
+                return (member.name.text, .int(position.lag(behind: cluster.status.leaderLSN ?? .zero).bytes))
             }
-            sample["lag"] = .object(JSONObject(lags))
+            sample["lag"] = .object(JSONObject(lags.sorted { $0.0 < $1.0 }))
         }
         if samples.count == Self.capacity { samples.removeFirst() }
         samples.append(.object(sample))

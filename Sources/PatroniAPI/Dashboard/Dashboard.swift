@@ -26,7 +26,6 @@ actor Dashboard {
     private var lastSentAt = Moment(nanoseconds: 0)
     private var samples = ChartSampleBuffer()
     private var peerStatusCache = PeerStatusCache()
-    private var absentMembers = AbsentMemberTracker()
     /// The cluster state from the last successful DCS read. It is kept while the DCS is unreachable.
     private var lastCluster: Cluster?
     /// The result of the write probe on this member, if it is the leader.
@@ -132,24 +131,23 @@ actor Dashboard {
         // HA loop read.
         if let cluster = snapshot.cluster ?? (lastCluster == nil ? snapshot.lastClusterWithLeader : nil) {
             lastCluster = cluster
-            absentMembers.update(with: cluster, snapshot.settings, at: time.wallTime)
         }
-        pollPeers(snapshot)
+        pollPeers(page.absentMembers.allMembers, snapshot)
         return DashboardView(
             whyPage: page, cluster: lastCluster, peerStatusCache: peerStatusCache, writeReport: localWriteReport,
-            absentSinceByMember: absentMembers.absentSince, now: time.now
+            now: time.now
         ).fields
     }
 
     /// Polls the other members in the background, so that an unresponsive member does not delay the events.
-    private func pollPeers(_ snapshot: StatusSnapshot) {
+    private func pollPeers(_ members: [Member], _ snapshot: StatusSnapshot) {
         guard !isPollingPeers, let cluster = lastCluster, peerStatusCache.isStale(at: time.now) else { return }
         isPollingPeers = true
         let withStories = peerStatusCache.beginWhyPagePollIfDue(on: cluster.history?.rows.last?.timeline, at: time.now)
         let (asking, known) = (
             DashboardPeerPoller(backend: backend, time: time, requestsLeaderChanges: true), peerStatusCache.responses
         )
-        let others = absentMembers.allMembers.filter { $0.name != snapshot.name }
+        let others = members.filter { $0.name != snapshot.name }
         let leader = cluster.leaderName
         Task {
             if leader == snapshot.name {

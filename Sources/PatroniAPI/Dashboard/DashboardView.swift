@@ -13,7 +13,6 @@ struct DashboardView {
     let cluster: Cluster?
     let peerStatusCache: PeerStatusCache
     let writeReport: WriteReport?
-    let absentSinceByMember: [MemberName: WallTime]
     let now: Moment
 
     private var snapshot: StatusSnapshot { whyPage.snapshot }
@@ -26,7 +25,8 @@ struct DashboardView {
         responses[snapshot.name] = MemberResponse(
             status: .reachable(status), whyResponse: .object(why), writeReport: writeReport)
         let facts = ClusterFacts(
-            seenBy: snapshot, cluster: cluster ?? Cluster(), responses: responses, absentSince: absentSinceByMember,
+            seenBy: snapshot, cluster: cluster ?? Cluster(), responses: responses,
+            absentSince: whyPage.absentMembers.absentSince,
             at: wallTime)
         let (cluster, assessment) = (cluster == nil ? nil : facts.cluster, Assessment(facts))
         // Omit what the page does not show. Much of it would make every event differ from the previous one.
@@ -52,8 +52,13 @@ struct DashboardView {
 
     /// The leader changes from this member's flight record and from those of the other members.
     private var leaderChanges: [JSON] {
-        let stories = whyPage.leaderChanges + peerStatusCache.leaderChanges
-        return stories.sorted { ($0["began"]?.string ?? "") < ($1["began"]?.string ?? "") }.map(JSON.object)
+        let reports = whyPage.leaderChanges + peerStatusCache.leaderChanges
+        return reports.sorted { $0.began < $1.began }.map { report in
+            guard let extended = report.includingCause(from: reports) else { return .object(report.json) }
+            var fields = extended.json
+            fields["cause"] = JSON(extended.lines.first?.text)
+            return .object(fields)
+        }
     }
 
     /// The expiry time of the leader lock, or null if it is unknown. The time is exact if this member is the leader.

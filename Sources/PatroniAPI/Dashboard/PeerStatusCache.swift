@@ -34,9 +34,10 @@ struct PeerStatusCache {
     }
 
     /// An older release reports only its last change.
-    var leaderChanges: [JSONObject] {
+    var leaderChanges: [TransitionReport] {
         responses.sorted { $0.key < $1.key }.compactMap(\.value.whyResponse).flatMap { page in
-            (page["leader_changes"]?.array ?? [page["last_leader_change"] ?? .null]).compactMap(\.object)
+            (page["leader_changes"]?.array ?? [page["last_leader_change"] ?? .null]).compactMap(
+                TransitionReport.init(json:))
         }
     }
 }

@@ -25,12 +25,16 @@ struct LocalChecks {
     func health(_ freshness: Freshness) async -> MemberHealth {
         var health = await backend.checkHealth(freshness)
         guard let files = health.tlsFiles else { return health }
-        let problem = await certificates.result(of: files, lifetime: { _ in freshness.lifetime }) {
-            await offPool(by: time.now + .milliseconds(500), time: time) { [name = status.current.name] in
+        let name = status.current.name
+        let timeout = ClusterProblem(
+            .checkFailed, on: name, message: "Could not check \(name): reading its TLS files timed out.",
+            advice: "Check its load and its storage.")
+        let result = await certificates.result(of: files, within: .milliseconds(500), lifetime: freshness.lifetime) {
+            await offPool(by: time.now + .seconds(30), time: time) {
                 PostgresTLSCheck(files).problem(on: name, at: time.wallTime)
-            } ?? nil
+            } ?? timeout
         }
-        if let problem { health.problems.append(problem) }
+        if let problem = result ?? timeout { health.problems.append(problem) }
         return health
     }
 

@@ -25,8 +25,16 @@ actor ProbeResultCache<Key: Hashable & Sendable, Value: Sendable> {
         return value
     }
 
-    func lastResult(of key: Key, newerThan age: Duration) -> Value? {
-        guard let last = lastResults[key], time.now - last.at < age else { return nil }
+    /// If the probe takes longer than `limit`, it continues in the background, and a recent result replaces it. Returns
+    /// nil if there is none.
+    func result(
+        of key: Key, within limit: Duration, lifetime: Duration = .seconds(2),
+        probe: @escaping @Sendable () async -> Value
+    ) async -> Value? {
+        let pending = PendingValue<Value>()
+        Task { pending.resolve(await result(of: key, lifetime: { _ in lifetime }, probe: probe)) }
+        if let value = await pending.value(by: time.now + limit, time: time) { return value }
+        guard let last = lastResults[key], time.now - last.at < .seconds(300) else { return nil }
         return last.value
     }
 

@@ -8,9 +8,6 @@ import PatroniPorts
 import PatroniSupport
 
 actor ProblemMonitor {
-    /// The maximum age of a result that replaces a late one.
-    private static let fallbackLifetime = Duration.seconds(300)
-
     private let status: StatusHolder
     private let liveStatus: LiveStatusCache
     private let checks: LocalChecks
@@ -37,10 +34,7 @@ actor ProblemMonitor {
 
     /// Generates no WAL. Returns the previous result if the members are slow to respond, or nil if there is no recent one.
     func problems(within limit: Duration) async -> [ClusterProblem]? {
-        let pending = PendingValue<[ClusterProblem]>()
-        Task { pending.resolve(await problems(probing: .readOnlyCheck)) }
-        if let problems = await pending.value(by: time.now + limit, time: time) { return problems }
-        return await results.lastResult(of: .readOnlyCheck, newerThan: Self.fallbackLifetime)
+        await results.result(of: .readOnlyCheck, within: limit) { await self.assessWithoutWriting().problems }
     }
 
     /// Generates no WAL, so that it can run periodically. A replica therefore does not detect that writes fail.
@@ -51,31 +45,37 @@ actor ProblemMonitor {
     @discardableResult
     func updateMissingMembers() -> AbsentMemberTracker {
         let snapshot = status.current
-        if let cluster = snapshot.cluster { absentMembers.update(with: cluster, snapshot.settings, at: time.wallTime) }
+        if let cluster = snapshot.cluster ?? snapshot.lastClusterWithLeader {
+            absentMembers.update(with: cluster, snapshot.settings, at: time.wallTime)
+        }
         return absentMembers
     }
 
     /// Takes over the failed members that the other agents remember, as soon as the DCS has been read. The next agent of
-    /// a rolling restart can stop a few seconds later.
+    /// a rolling restart can stop a few seconds later. Members that do not respond are queried again for 16 seconds.
     func adoptFailedMembers() async {
-        while status.current.cluster == nil, !Task.isCancelled {
-            await time.sleep(until: time.now + .milliseconds(250))
-        }
-        let snapshot = status.current
-        _ = await (snapshot.cluster?.members ?? []).filter { $0.name != snapshot.name }.queryAll { [backend] member in
-            if let page = await backend.fetchJSON("why", from: member) { await self.adopt(MemberDiagnosis(page: page)) }
+        let longestDelay = Duration.seconds(16)
+        var (queried, delay) = (Set([status.current.name]), Duration.milliseconds(250))
+        while !Task.isCancelled {
+            if let members = status.current.cluster?.members.filter({ !queried.contains($0.name) }) {
+                for (name, page) in await members.queryAll({ [backend] in await backend.fetchJSON("why", from: $0) }) {
+                    guard let page else { continue }
+                    absentMembers.adopt(failedMembers: MemberDiagnosis(page: page).failedMembers)
+                    queried.insert(name)
+                }
+                if delay == longestDelay || queried.isSuperset(of: members.map(\.name)) { return }
+            }
+            await time.sleep(until: time.now + delay)
+            delay = min(delay * 2, longestDelay)
         }
     }
-
-    private func adopt(_ diagnosis: MemberDiagnosis) { absentMembers.adopt(failedMembers: diagnosis.failedMembers) }
 
     /// The leader never makes a test write for its own assessment, so that an idle cluster generates no WAL.
     private func facts(requestsTestWrite: Bool) async -> ClusterFacts {
         let snapshot = await liveStatus.periodicStatus(timeout: .seconds(2)).snapshot
         let receivedAt = time.wallTime
         let known = snapshot.cluster ?? snapshot.lastClusterWithLeader ?? Cluster()
-        absentMembers.update(with: known, snapshot.settings, at: time.wallTime)
-        let others = absentMembers.allMembers.filter { $0.name != snapshot.name }
+        let others = updateMissingMembers().allMembers.filter { $0.name != snapshot.name }
         async let peers = DashboardPeerPoller(backend: backend, time: time, requestsTestWrite: requestsTestWrite)
             .poll(others, leader: known.leaderName, previous: [:], includesHistory: true)
         async let writes = checks.readOnlyWriteReport()

@@ -56,13 +56,13 @@ struct WhyPage: Sendable {
         if let virtualIP { out["virtual_ip"] = virtualIP.json }
         for (key, names) in [("missing", absentMembers.missingMembers), ("failed", absentMembers.failedMembers)]
         where !names.isEmpty { out["\(key)_members"] = .array(names.map { .string($0.text) }) }
-        if includesLeaderChanges { out["leader_changes"] = .array(leaderChanges.map(JSON.object)) }
+        if includesLeaderChanges { out["leader_changes"] = .array(leaderChanges.map { .object($0.json) }) }
         if let lastKnownCluster { out["remembered"] = .object(lastKnownCluster) }
         return out
     }
 
     /// The dashboard shows the last ten timelines.
-    var leaderChanges: [JSONObject] { flightLog.transitions.filter(\.isLeaderChange).suffix(10).map(\.json) }
+    var leaderChanges: [TransitionReport] { flightLog.transitions.filter(\.isLeaderChange).suffix(10) }
 
     /// The members' API URLs and the cluster settings from the last successful DCS read. `patronictl` uses them to find
     /// the members while the DCS is unreachable.

@@ -139,18 +139,8 @@ struct WhyReport: Sendable {
 
     /// The last leader change. If the former leader has caused a failover itself, its steps come first.
     private var leaderChangeWithCause: TransitionReport? {
-        guard var change = lastLeaderChangeReport else { return nil }
-        guard case .following(let former)? = change.stateBefore,
-            !change.lines.contains(where: { $0.kind == .operatorRequest }),
-            let response = responses.first(where: { $0.member == former }),
-            let cause = [response.lastLeaderChange, response.lastTransition].compactMap(\.self).first(where: {
-                $0.stateBefore == .leading && $0.began < change.began && $0.ended >= change.began
-            })
-        else { return change }
-        var steps = cause.lines.filter { $0.at < change.began }
-        for index in steps.indices { steps[index].text = "on \(former): \(steps[index].text)" }
-        (change.began, change.lines) = (cause.began, steps + change.lines)
-        return change
+        let reports = responses.flatMap { [$0.lastLeaderChange, $0.lastTransition].compactMap(\.self) }
+        return lastLeaderChangeReport.map { $0.includingCause(from: reports) ?? $0 }
     }
 
     // MARK: Text output

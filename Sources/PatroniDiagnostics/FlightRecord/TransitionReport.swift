@@ -77,6 +77,20 @@ package struct TransitionReport: Sendable, Hashable {
         }
     }
 
+    /// Returns this report preceded by the steps of the former leader, or nil unless that member has caused the failover
+    /// itself. The result only explains, so a difference between the two clocks does no harm.
+    package func includingCause(from reports: [TransitionReport]) -> TransitionReport? {
+        guard case .following(let former)? = stateBefore, !lines.contains(where: { $0.kind == .operatorRequest }),
+            let cause = reports.first(where: {
+                $0.member == former && $0.stateBefore == .leading && $0.began < began && $0.ended >= began
+            })
+        else { return nil }
+        var (extended, steps) = (self, cause.lines.filter { $0.at < began })
+        for index in steps.indices { steps[index].text = "on \(former): \(steps[index].text)" }
+        (extended.began, extended.lines) = (cause.began, steps + lines)
+        return steps.isEmpty ? nil : extended
+    }
+
     /// A one-sentence summary without a full stop.
     package var title: String {
         switch (stateBefore, stateAfter) {
