@@ -43,6 +43,14 @@ extension Assessment {
             let message = "This host cannot reach the DCS, so the information below might be out of date: \(error)"
             problems.append(ClusterProblem(.memberWithoutDCS, message: message, advice: ""))
         }
+        for name in cluster.members.map(\.name) where settings.isRemoved(name) {
+            problems.append(
+                ClusterProblem(
+                    .unsafeSetting, on: name, about: "removed_members",
+                    message:
+                        "\(name) is registered, but removed_members lists it, so its failure would not be reported.",
+                    advice: "Unless \(name) is about to leave, delete it from removed_members."))
+        }
         guard let leader else { return problems }
         if let problem = fullVolumeProblem(of: leader.name) { problems.append(problem) }
         if let maintenanceModeProblem { problems.append(maintenanceModeProblem) }

@@ -46,6 +46,13 @@ import Testing
         }
     }
 
+    @Test func `a member that has returned after its removal is reported`() {
+        var facts = Scene.healthy
+        facts.settings.removedMembers = ["pg3"]
+        #expect(Assessment(facts).problems.map(\.code) == [.unsafeSetting])
+        #expect(Assessment(facts).problems.first?.member == "pg3")
+    }
+
     @Test func `the retained slot of a removed member is no problem`() {
         var facts = Scene.healthy
         facts.cluster.status.retainedSlots = ["pg_4"]
