@@ -30,8 +30,7 @@ struct StreamingMembers: Sendable, Hashable {
                 && input.status.streams.contains { $0.name.matches(member.name) && $0.isStreaming }
         }.map(\.name)
         if names.isEmpty { return nil }
-        let usesAny =
-            input.status.supportsQuorumCommit && (names.count > 1 || input.settings.synchronousMode == .quorum)
+        let usesAny = names.count > 1 || input.settings.synchronousMode == .quorum
         return usesAny ? .any(1, of: names) : .first(1, of: names)
     }
 }

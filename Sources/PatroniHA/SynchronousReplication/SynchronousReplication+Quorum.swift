@@ -104,7 +104,7 @@ struct QuorumGoal {
         let isQuorum = view.settings.synchronousMode == .quorum
         // During the transition back to priority mode, commits wait for all remaining standbys (HA-192).
         requiredConfirmations = isQuorum ? view.requiredConfirmations(of: picked) : picked.count
-        method = isQuorum && view.status.supportsQuorumCommit ? .any : .first
+        method = isQuorum ? .any : .first
         namesWithoutStandby = .withoutStandby(view.settings, method)
     }
 

@@ -50,19 +50,14 @@ package struct SynchronousStatus: Sendable, Hashable {
     /// The end of the primary's WAL.
     package var endOfWAL: LSN
     package var streams: [StandbyStream]
-    /// Whether the server supports `ANY n (...)`, as PostgreSQL 10 and later do. Older versions wait for the first
-    /// standbys in the list (HA-194).
-    package var supportsQuorumCommit: Bool
 
     package init(
-        standbyNames: String, synchronousCommitLevel: String, endOfWAL: LSN, streams: [StandbyStream],
-        supportsQuorumCommit: Bool = true
+        standbyNames: String, synchronousCommitLevel: String, endOfWAL: LSN, streams: [StandbyStream]
     ) {
         self.standbyNames = standbyNames
         self.synchronousCommitLevel = synchronousCommitLevel
         self.endOfWAL = endOfWAL
         self.streams = streams
-        self.supportsQuorumCommit = supportsQuorumCommit
     }
 }
 

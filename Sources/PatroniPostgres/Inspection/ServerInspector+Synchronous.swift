@@ -30,7 +30,7 @@ extension ServerInspector {
         return SynchronousStatus(
             standbyNames: rows.first?["names"] ?? "", synchronousCommitLevel: rows.first?["level"] ?? "on",
             endOfWAL: rows.first?.lsn("position") ?? .zero,
-            streams: rows.filter { $0["pid"] != nil }.map(StandbyStream.init), supportsQuorumCommit: true)
+            streams: rows.filter { $0["pid"] != nil }.map(StandbyStream.init))
     }
 }
 

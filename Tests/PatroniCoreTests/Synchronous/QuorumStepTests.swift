@@ -1,5 +1,5 @@
 // Quorum commit, step by step, as the leader's agent takes it. alpha leads.
-// HA-183, HA-184, HA-188, HA-191, HA-192, HA-193, HA-194, HA-200, HA-201, HA-211.
+// HA-183, HA-184, HA-188, HA-191, HA-192, HA-193, HA-200, HA-201, HA-211.
 
 import PatroniClusterModel
 import PatroniHA
@@ -178,15 +178,6 @@ import Testing
         #expect(step(next) == publish(["beta"], 0))
         let end = back(view(["beta"], names: "beta", streams: [.of("beta", "sync"), .of("gamma")]))
         #expect(step(end) == .noChangeNeeded)
-    }
-
-    @Test func `before PostgreSQL 10 the first ones are waited for (HA-194)`() {
-        var old = view()
-        old.status.supportsQuorumCommit = false
-        #expect(step(old) == .setSynchronousStandbyNames(.first(1, of: ["beta", "gamma"])))
-        var next = view(names: "1 (beta,gamma)", streams: [.of("beta", "sync"), .of("gamma", "potential")])
-        next.status.supportsQuorumCommit = false
-        #expect(step(next) == publish(["beta", "gamma"], 1))
     }
 
     @Test func `a count of zero is nobody`() {
