@@ -72,7 +72,7 @@ import Testing
             try await one.value("ALTER ROLE ALL SET log_statement = 'all'")
             let session = ServerInspector(one.server.settings, .restAPI)
             let query = "SELECT pg_backend_pid() AS pid, current_setting('log_statement') AS level"
-            let probe = WriteProbe(settings: one.server.settings, session: session)
+            let probe = WriteProbe(settings: one.server.settings, session: WriteProbeSession(session))
             #expect(await probe.run(.readOnlyCheck, by: soon())?.outcome == .written)
             let before = try await session.query(query, by: soon()).first
             for kind in [WriteProbeKind.readOnlyCheck, .periodicCommit] {
@@ -87,6 +87,27 @@ import Testing
         }
     }
 
+    @Test func `the periodic probe leaves the last connection slot to a client`() async throws {
+        let one = try TestMember("one")
+        try await withMembers(one) {
+            try await one.bootstrap()
+            try await one.value("CREATE ROLE app LOGIN PASSWORD 'a'")
+            var login = one.superuser
+            (login["user"], login["password"]) = ("app", "a")
+            var clients: [SQLConnection] = []
+            while let client = try? await SQLConnection.open(login, by: soon()) { clients.append(client) }
+            let session = WriteProbeSession(ServerInspector(one.server.settings, .restAPI))
+            let probe = WriteProbe(settings: one.server.settings, session: session)
+            #expect(await probe.run(.readOnlyCheck, by: soon())?.refusalCause == .connectionLimit)
+            await clients.popLast()?.close()
+            try await eventually("writes are possible") {
+                await probe.run(.readOnlyCheck, by: soon())?.outcome == .written
+            }
+            try await eventually("a client logs in") { (try? await SQLConnection.open(login, by: soon())) != nil }
+            for client in clients { await client.close() }
+        }
+    }
+
     @Test func `local data that cannot be read in time is not treated as missing`() async throws {
         let (one, time) = (try TestMember("one"), SystemClock())
         try await withMembers(one) {
@@ -94,9 +115,18 @@ import Testing
             try await one.bootstrap()
             try await one.value("CREATE TABLE t AS SELECT generate_series(1, 1000)")
             let end = try #require(try await one.value("SELECT pg_current_wal_flush_lsn()").flatMap { LSN($0) })
-            #expect(try await LocalCopy.read(with: one.control, by: soon(), time: time)?.endOfWAL ?? .zero >= end)
+            let local = try #require(try await LocalCopy.read(with: one.control, by: soon(), time: time))
+            #expect(try await local.endOfWAL(by: soon(), time: time) >= end)
+            try await one.stop()
+            // Opening a FIFO blocks like a file on a failed disk.
+            let path = "\(one.server.files.dataDirectory)/global/pg_control"
+            try #require(unlink(path) == 0 && mkfifo(path, 0o600) == 0)
+            defer {
+                close(open(path, O_RDWR | O_CLOEXEC))
+                unlink(path)
+            }
             await #expect(throws: ControlDataError.self) {
-                try await LocalCopy.read(with: one.control, by: time.now, time: time)
+                try await LocalCopy.read(with: one.control, by: time.now + .milliseconds(200), time: time)
             }
         }
     }

@@ -199,8 +199,12 @@ struct Bootstrapper {
             return "could not use the source: \(survey.errors.joined(separator: "; "))"
         }
         // Between the two steps of a site switchover, the local data can be the only complete copy.
-        if host.role != .primary, let local, host.identity.lsn < local.endOfWAL {
-            return "the source has no primary, and \(host.address) has less WAL than this member"
+        if host.role != .primary, let local {
+            do throws(ControlDataError) {
+                if host.identity.lsn < (try await local.endOfWAL(by: time.now + .seconds(60), time: time)) {
+                    return "the source has no primary, and \(host.address) has less WAL than this member"
+                }
+            } catch { return "could not compare the local data with the source: \(error)" }
         }
         instance.recordVerifiedHost(host.address, of: remote)
         return creation.hasCustomMethod ? nil : await creation.baseBackupObstacle(from: host.address)

@@ -12,7 +12,6 @@ package actor ServerInspector {
     private let hasStatementTimeout: Bool
     private let time: any TimeSource
     private var settings: PostgresSettings
-    private var loginState: String?
     private var connection: SQLConnection?
     private let login: BackgroundLogin
     private var standbyTimeline: StandbyTimeline?
@@ -77,13 +76,6 @@ package actor ServerInspector {
     func close() async {
         connection = nil
         await login.cancel()
-    }
-
-    /// Closes the connection unless the previous call had the same `loginState`, and returns whether it did.
-    func closeIfChanged(loginState: String?) -> Bool {
-        if exchange(&self.loginState, with: loginState) == loginState { return false }
-        connection = nil
-        return true
     }
 
     // MARK: Status

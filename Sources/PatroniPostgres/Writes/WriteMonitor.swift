@@ -11,21 +11,25 @@ import SystemPackage
 struct WriteMonitor {
     private let base: BaseComponents
     private let dataSize: DatabaseSizeCache
+    private let session: WriteProbeSession
 
-    init(_ base: BaseComponents) { (self.base, dataSize) = (base, DatabaseSizeCache(time: base.time)) }
+    init(_ base: BaseComponents) {
+        (self.base, dataSize) = (base, DatabaseSizeCache(time: base.time))
+        session = WriteProbeSession(base.connections.diagnosticsInspector)
+    }
 
     func probe(_ kind: WriteProbeKind, by deadline: Moment) async -> WriteReport? {
         guard let postmaster = base.tracker.runningPostmaster else { return nil }
-        let (settings, session) = (base.connections.settings, base.connections.diagnosticsInspector)
+        let settings = base.connections.settings
         if kind != .commit, await offPool(by: deadline, { Self.mightRejectLogins(postmaster.pid) }) != false {
-            await session.close()
+            await session.inspector.close()
         }
         let probe = WriteProbe(settings: settings, time: base.time, session: kind == .commit ? nil : session)
         guard var report = await probe.run(kind, by: deadline) else { return nil }
         if report.outcome == .written {
             report.baseBackupSize = await dataSize.currentSize(settings, refreshes: kind == .commit)
         } else {
-            await session.close()
+            await session.inspector.close()
         }
         return report
     }

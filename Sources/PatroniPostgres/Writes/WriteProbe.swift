@@ -11,7 +11,7 @@ struct WriteProbe: Sendable {
     let settings: PostgresSettings
     var time: any TimeSource = SystemClock()
     /// If nil, the test opens a connection of its own.
-    var session: ServerInspector?
+    var session: WriteProbeSession?
 
     /// The timeout for each step of the test. It is longer than a healthy server needs. It must be shorter than the
     /// session's `statement_timeout`, because PostgreSQL reports success if that timeout interrupts the wait for a
@@ -35,7 +35,7 @@ struct WriteProbe: Sendable {
 
     private func queryState(by deadline: Moment) async throws(SQLError) -> (SQLConnection, SQLRow?) {
         let connection =
-            if let session { try await session.openConnection(by: stepDeadline(deadline)) } else {
+            if let session { try await session.inspector.openConnection(by: stepDeadline(deadline)) } else {
                 try await open(by: deadline)
             }
         return (connection, try await connection.query(Self.stateQuery, by: stepDeadline(deadline)).first)
@@ -46,8 +46,9 @@ struct WriteProbe: Sendable {
     ) async throws(SQLError) -> WriteReport {
         var report = WriteReport(
             .written, at: at, synchronousStandbyNames: row["names"] ?? "", synchronousCommit: row["level"] ?? "on")
-        // The slot of a connection that is opened for the test is free afterwards.
-        let freeSlots = (row.int("free_slots") ?? 1) + (session == nil ? 1 : 0)
+        // The test's own slot is free afterwards, because the shared session is closed if no other slot is left.
+        let freeSlots = (row.int("free_slots") ?? 1) + 1
+        if freeSlots <= 1 { await session?.inspector.close() }
         if row.bool("read_only") {
             report.outcome = .readOnly("default_transaction_read_only")
         } else if freeSlots <= 0 {
