@@ -64,6 +64,13 @@ import Testing
         }
     }
 
+    @Test func `text that is not YAML gets a hint about quotes, and the hint works`() throws {
+        let error = #expect(throws: ControlError.self) { try ConfigurationEdit.apply(["name=%m text"], to: [:]) }
+        guard case .failed(let message)? = error else { return }
+        #expect(message.hasSuffix("as in \"name='%m text'\"."))
+        #expect(try ConfigurationEdit.apply(["name='%m text'"], to: [:]) == ["name": "%m text"])
+    }
+
     @Test func `an editor that isn't there is said so`() async {
         await #expect(throws: ControlError.failed("could not run \"/nowhere/vim\": No such file or directory")) {
             try await InteractiveProgram.run("/nowhere/vim", [], [:])

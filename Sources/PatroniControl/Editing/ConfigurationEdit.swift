@@ -12,7 +12,11 @@ enum ConfigurationEdit {
             guard let equals = pair.firstIndex(of: "=") else { throw .failed("Invalid parameter setting \(pair)") }
             let path = Self.pathComponents(ofKey: String(pair[..<equals]))
             let text = String(pair[pair.index(after: equals)...])
-            let value = try parseYAML(Array(text.utf8), source: pair)
+            let value: JSON
+            do throws(YAMLError) { value = try YAML.parse(Array(text.utf8), source: pair) } catch {
+                throw .failed(
+                    "\(error)\nHINT: The value is read as YAML. Put text in quotes, as in \"name='%m text'\".")
+            }
             // A plain `nil` in this expression would become a JSON null.
             values.set(value.isNull ? .none : .some(value), at: path[...])
         }
