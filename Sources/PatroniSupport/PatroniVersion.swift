@@ -6,16 +6,16 @@ package enum PatroniVersion {
     package static let text = "4.1.5"
 }
 
-/// The version of patroni-swift itself, such as `patroni-swift 4.1.5+634, commit 014787d`.
+/// The version of patroni-swift itself, such as `patroni-swift 4.1.5+20270101120000, commit 014787d`.
 package struct ProgramVersion: Sendable, Hashable, CustomStringConvertible {
     package static let name = "patroni-swift"
 
-    /// The package version, which is the Patroni version followed by the number of Git commits, such as `4.1.5+634`.
+    /// The package version, which is the Patroni version followed by the build number from `scripts/build-id`.
     package let number: String
     /// The commit hash, or nil if the build did not provide one.
     package let commit: String?
 
-    /// Parses a build identifier such as `634.014787d`, which can be empty.
+    /// Parses a build identifier such as `20270101120000.014787d`, which can be empty.
     package init(build: String) {
         let parts = build.split(separator: ".")
         number = PatroniVersion.text + (parts.first.map { "+\($0)" } ?? "")
