@@ -5,6 +5,7 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -78,6 +79,40 @@ import Testing
             }
             #expect(await postmaster.resume(before: nil))
             #expect(await monitor.checkLiveness(postmaster, by: soon()) { _ in true } != .noSignOfLife)
+        }
+    }
+
+    private static let cgroupRoot = (["/sys/fs/cgroup/unified", "/sys/fs/cgroup"] as [String]).first { root in
+        access(root + "/cgroup.controllers", F_OK) == 0 && access(root, W_OK) == 0
+    }
+
+    @Test(.enabled(if: cgroupRoot != nil))
+    func `a signal to an idle session in a frozen cgroup is not a sign of life`() async throws {
+        try await withServer { server in
+            let postmaster = try await server.start()
+            let client = try await connect(server)
+            let row = try await client.query("SELECT pg_backend_pid() AS pid", by: soon()).first
+            let pid = Int32(try #require(row?.int("pid")))
+            let root = try #require(Self.cgroupRoot)
+            let group = "\(root)/patroni-test-\(pid)"
+            defer { _ = system("echo \(pid) > \(root)/cgroup.procs; rmdir \(group)") }
+            try #require(
+                system("mkdir \(group) && cd \(group) && echo 1 > cgroup.freeze && echo \(pid) > cgroup.procs") == 0)
+            try await eventually("the session is frozen") {
+                try FileReading.text(FilePath("\(group)/cgroup.events")).contains("frozen 1")
+            }
+            func sample() -> ActivitySample {
+                ActivitySample(postmaster: postmaster.pid, walDirectory: FilePath(group), sampledAt: time.now)
+            }
+            let earlier = sample()
+            try await eventually("a signal wakes the session") {
+                kill(pid, SIGALRM)
+                return sample().processes[pid]?.voluntaryContextSwitches
+                    != earlier.processes[pid]?.voluntaryContextSwitches
+            }
+            try await eventually("the session sleeps again") { ProcessTable.entry(pid)?.state == "S" }
+            #expect(sample().signOfLife(since: earlier, failure: .noResponse) == nil)
+            await client.close()
         }
     }
 

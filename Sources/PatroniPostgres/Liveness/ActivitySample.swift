@@ -10,7 +10,7 @@ struct ActivitySample: Sendable {
     struct Process: Sendable {
         var startTicks: UInt64
         var title: String
-        /// The process state from `/proc/PID/stat`.
+        /// The process state from `/proc/PID/stat`. A process in a frozen cgroup counts as stopped (`T`).
         var state: Character
         /// The number of voluntary context switches, which increases whenever the process wakes up and waits again.
         var voluntaryContextSwitches: UInt64
@@ -67,8 +67,10 @@ extension ActivitySample.Process {
             let title = ProcessTable.commandLine(of: entry.pid).first
         else { return nil }
         let switches = status.split(separator: "\n").first { $0.hasPrefix("voluntary_ctxt_switches:") }
+        // The kernel reports a frozen process as sleeping, and counts a context switch for each signal that it is sent.
+        let isFrozen = (try? FileReading.text(FilePath("/proc/\(entry.pid)/wchan"))) == "do_freezer_trap"
         self.init(
-            startTicks: entry.startTicksSinceBoot, title: title.trimmed, state: entry.state,
+            startTicks: entry.startTicksSinceBoot, title: title.trimmed, state: isFrozen ? "T" : entry.state,
             voluntaryContextSwitches: switches?.split(whereSeparator: \.isWhitespace).last.flatMap { UInt64($0) } ?? 0,
             cpuTime: entry.cpuTime)
     }
