@@ -58,8 +58,15 @@ def _downtime(run: Run, start: float, end: float) -> float:
 
 
 def _wait_for_successors(run: Run) -> None:
-    """A sealed failover is possible only when the leader has listed the replicas."""
-    wait_until('the cluster is ready for a failover', lambda: run.cluster.control(['ready', SCOPE]).status == 0, 120, 1)
+    """A sealed failover is possible only when the leader has listed the replicas. Patroni has no `ready` command."""
+
+    def is_ready() -> bool:
+        if not run.cluster.is_python:
+            return run.cluster.control(['ready', SCOPE]).status == 0
+        routes = ['sync', 'quorum'] if run.cluster.setup.settings.get('synchronous_mode') else ['replica']
+        return any(node.request(route)[0] == 200 for node in run.cluster.replicas for route in routes)
+
+    wait_until('the cluster is ready for a failover', is_ready, 120, 1)
 
 
 def failover(run: Run, options: argparse.Namespace, generator: random.Random) -> Row:
