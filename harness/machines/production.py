@@ -187,6 +187,19 @@ def roles_follow(leader, app, conninfo):
         logs_in('second', True)
 
 
+def isolate_from_peers(node, nodes, sessions):
+    """The application still reaches the node, and has to move to another PgBouncer during the partition."""
+    others = [other for other in nodes if other is not node]
+    with sessions.during(f'isolation of {node.name}', disconnects=True):
+        for other in others:
+            node.run(f'ip route add blackhole {other.address}')
+        until(lambda: node.run('journalctl -u pooler | grep "stopping PgBouncer"'), 180)
+    for other in others:
+        node.run(f'ip route del blackhole {other.address}')
+    until(lambda: node.run('systemctl is-active pgbouncer'), 120)
+    return healthy(nodes, nodes)
+
+
 def renew_certificate(node, app, company):
     company.issue(node)
     say('a certificate without its key does not reach PgBouncer')
@@ -241,6 +254,8 @@ def production(site):
             with sessions.during('return of pg2'):
                 pg2.boot()
                 leader = healthy(nodes, nodes)
+            until(lambda: leader.run('patronictl ready'))
+            leader = isolate_from_peers(leader, nodes, sessions)
             sessions.verify(leader)
     with Sessions(app, spread(conninfo)) as sessions:
         with sessions.during('role changes and a renewed certificate'):
