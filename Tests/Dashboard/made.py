@@ -69,7 +69,9 @@ WORKS = 'Writes OK. Leader: alpha.'
 RESTARTED = {
     'samples': [{'t': int(NOW) - 20, 'wal': None}, *({'t': int(NOW) - age, 'leader': 'alpha', 'wal': 1 << 30, 'lag': {}} for age in (10, 0))],
     'history': [[3, 83886416, 'no recovery target specified', iso(NOW - 300), 'alpha']],
-    'changes': [{'member': 'alpha', 'timeline': 4, 'began': iso(NOW - 303), 'summary': 'alpha took over from beta', 'steps': [],
+    'changes': [{'member': 'alpha', 'timeline': 4, 'began': iso(NOW - 309), 'summary': 'alpha took over from beta',
+                 'cause': 'on beta: PostgreSQL is not responding',
+                 'steps': [{'at': iso(NOW - 309), 'text': 'on beta: PostgreSQL is not responding'}],
                  'before': {'role': 'follower', 'leader': 'beta'}, 'after': {'role': 'leader'}},
                 {'member': 'beta', 'began': iso(NOW - 309), 'ended': iso(NOW - 290), 'before': {'role': 'leader'},
                  'after': {'role': 'follower', 'leader': 'alpha'},
