@@ -21,11 +21,7 @@ package struct CertificateProblem: Sendable, Hashable, CustomStringConvertible {
         var found: [CertificateProblem] = []
         for (setting, file, isBundle) in certificateFiles(in: local) where !found.contains(where: { $0.file == file }) {
             guard let all = try? NIOSSLCertificate.fromPEMFile(file.string) else { continue }
-            // For a CA bundle, check only the certificate that expires last, because a bundle can contain expired
-            // certificates that are no longer needed.
-            let life =
-                isBundle
-                ? all.map(CertificateValidity.init).max { $0.end < $1.end } : all.first.map(CertificateValidity.init)
+            let life = isBundle ? CertificateValidity(ofBundle: all) : all.first.map(CertificateValidity.init)
             guard let life, let reason = life.validityWarning(at: now) else { continue }
             found.append(
                 CertificateProblem(
@@ -83,6 +79,13 @@ package struct CertificateValidity: Sendable, Hashable {
     init(_ certificate: NIOSSLCertificate) {
         start = WallTime(secondsSince1970: Int64(certificate.notValidBefore))
         end = WallTime(secondsSince1970: Int64(certificate.notValidAfter))
+    }
+
+    /// The validity period of the certificate that expires last, because a CA bundle can contain expired certificates
+    /// that are no longer needed.
+    init?(ofBundle certificates: [NIOSSLCertificate]) {
+        guard let latest = certificates.map(Self.init).max(by: { $0.end < $1.end }) else { return nil }
+        self = latest
     }
 
     package func isValid(at now: WallTime) -> Bool { start <= now && now < end }

@@ -17,15 +17,14 @@ package struct PostgresTLSCheck {
     /// This call blocks.
     package func problem(on name: MemberName, at now: WallTime) -> ClusterProblem? {
         let chain: [NIOSSLCertificate]
-        do throws(TLSFileError) { chain = try loadAsPostgresWould() } catch {
+        let authorities: [NIOSSLCertificate]
+        do throws(TLSFileError) { (chain, authorities) = (try loadChainAndKey(), try loadAuthorities()) } catch {
             return ClusterProblem(
                 .serverCertificate, on: name,
                 message: "PostgreSQL on \(name) could not restart, because \(error.explanation).",
                 advice: "Correct the file, and reload PostgreSQL.")
         }
-        // A CA bundle can contain expired certificates that are no longer needed.
-        let authorities = files.certificateAuthority.flatMap { try? NIOSSLCertificate.fromPEMFile($0) } ?? []
-        let newestAuthority = authorities.map(CertificateValidity.init).max { $0.end < $1.end }
+        let newestAuthority = CertificateValidity(ofBundle: authorities)
         let finding: String
         if let warning = chain.first.flatMap({ CertificateValidity($0).validityWarning(at: now) }) {
             finding = "TLS certificate of PostgreSQL on \(name), \"\(files.certificate)\", \(warning)"
@@ -38,11 +37,17 @@ package struct PostgresTLSCheck {
             .serverCertificate, on: name, message: "The \(finding).", advice: "Renew it, and reload PostgreSQL.")
     }
 
-    /// Returns the certificates, if they can be parsed.
-    private func loadAsPostgresWould() throws(TLSFileError) -> [NIOSSLCertificate] {
+    /// Returns the CA certificates, if they can be parsed.
+    private func loadAuthorities() throws(TLSFileError) -> [NIOSSLCertificate] {
+        guard let path = files.certificateAuthority else { return [] }
+        let text = try pem(at: path, "ssl_ca_file", containing: "CERTIFICATE")
+        return (try? NIOSSLCertificate.fromPEMBytes(Array(text.utf8))) ?? []
+    }
+
+    /// Returns the server's certificates, if they can be parsed.
+    private func loadChainAndKey() throws(TLSFileError) -> [NIOSSLCertificate] {
         let certificate = try pem(at: files.certificate, "ssl_cert_file", containing: "CERTIFICATE")
         let key = try pem(at: files.key, "ssl_key_file", containing: "PRIVATE KEY")
-        if let path = files.certificateAuthority { _ = try pem(at: path, "ssl_ca_file", containing: "CERTIFICATE") }
         try checkKeyPermissions()
         let chain = (try? NIOSSLCertificate.fromPEMBytes(Array(certificate.utf8))) ?? []
         if key.contains("ENCRYPTED") {

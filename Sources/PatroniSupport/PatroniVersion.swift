@@ -6,11 +6,12 @@ package enum PatroniVersion {
     package static let text = "4.1.5"
 }
 
-/// The version of patroni-swift itself, such as `patroni-swift 4.1.5+20270101120000, commit 014787d`.
+/// The version of patroni-swift itself, such as `patroni-swift 1.0.0+20270101120000, commit 014787d`.
 package struct ProgramVersion: Sendable, Hashable, CustomStringConvertible {
     package static let name = "patroni-swift"
+    private static let release = "1.0.0"
 
-    /// The package version, which is the Patroni version followed by the build number from `scripts/build-id`.
+    /// The package version, which is the release followed by the build number from `scripts/build-id`.
     package let number: String
     /// The commit hash, or nil if the build did not provide one.
     package let commit: String?
@@ -18,7 +19,7 @@ package struct ProgramVersion: Sendable, Hashable, CustomStringConvertible {
     /// Parses a build identifier such as `20270101120000.014787d`, which can be empty.
     package init(build: String) {
         let parts = build.split(separator: ".")
-        number = PatroniVersion.text + (parts.first.map { "+\($0)" } ?? "")
+        number = Self.release + (parts.first.map { "+\($0)" } ?? "")
         commit = parts.count > 1 ? String(parts[1]) : nil
     }
 

@@ -18,10 +18,9 @@ struct ChartSampleBuffer {
             sample["leader"] = JSON(cluster.leaderName?.text)
             sample["wal"] = cluster.status.leaderLSN.map { .int(Int64(clamping: $0.rawValue)) } ?? .null
             let lags = cluster.members.compactMap { member -> (String, JSON)? in
-                guard member.name != cluster.leader?.name, let position = member.position, position != .zero else {
-                    return nil
-                }
-                return (member.name.text, .int(position.lag(behind: cluster.status.leaderLSN ?? .zero).bytes))
+                guard member.name != cluster.leader?.name else { return nil }
+                return ClusterOverview.PositionWithLag(member.position, leader: cluster.status.leaderLSN ?? .zero).lag
+                    .map { (member.name.text, .int($0.bytes)) }
             }
             sample["lag"] = .object(JSONObject(lags.sorted { $0.0 < $1.0 }))
         }

@@ -10,6 +10,7 @@ struct PeerStatusCache {
     /// The time at which each member last contacted the DCS. For a member that has never responded to the dashboard,
     /// this is the time of the first poll, as an upper bound.
     private(set) var lastDCSContact: [MemberName: WallTime] = [:]
+    private(set) var leaderChanges: [TransitionReport] = []
     private var polledAt: Moment?
     private var whyPagesPolledAt: Moment?
     private var timelineAtLastWhyPoll: Timeline?
@@ -31,11 +32,8 @@ struct PeerStatusCache {
             lastDCSContact[name] = response.dcsLastSeen ?? lastDCSContact[name] ?? wallTime
         }
         (self.responses, polledAt) = (responses, now)
-    }
-
-    /// An older release reports only its last change.
-    var leaderChanges: [TransitionReport] {
-        responses.sorted { $0.key < $1.key }.compactMap(\.value.whyResponse).flatMap { page in
+        leaderChanges = responses.sorted { $0.key < $1.key }.compactMap(\.value.whyResponse).flatMap { page in
+            // An older release reports only its last change.
             (page["leader_changes"]?.array ?? [page["last_leader_change"] ?? .null]).compactMap(
                 TransitionReport.init(json:))
         }

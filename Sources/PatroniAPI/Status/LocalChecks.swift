@@ -26,9 +26,8 @@ struct LocalChecks {
         var health = await backend.checkHealth(freshness)
         guard let files = health.tlsFiles else { return health }
         let name = status.current.name
-        let timeout = ClusterProblem(
-            .checkFailed, on: name, message: "Could not check \(name): reading its TLS files timed out.",
-            advice: "Check its load and its storage.")
+        let timeout = ClusterProblem.checkFailed(
+            on: name, because: "reading its TLS files timed out", advice: "Check its load and its storage.")
         let result = await certificates.result(of: files, within: .milliseconds(500), lifetime: freshness.lifetime) {
             await offPool(by: time.now + .seconds(30), time: time) {
                 PostgresTLSCheck(files).problem(on: name, at: time.wallTime)

@@ -54,19 +54,21 @@ actor ProblemMonitor {
     /// Takes over the failed members that the other agents remember, as soon as the DCS has been read. The next agent of
     /// a rolling restart can stop a few seconds later. Members that do not respond are queried again for 16 seconds.
     func adoptFailedMembers() async {
-        let longestDelay = Duration.seconds(16)
-        var (queried, delay) = (Set([status.current.name]), Duration.milliseconds(250))
+        let (shortestDelay, longestDelay) = (Duration.milliseconds(250), Duration.seconds(16))
+        var (queried, delay) = (Set([status.current.name]), shortestDelay)
         while !Task.isCancelled {
-            if let members = status.current.cluster?.members.filter({ !queried.contains($0.name) }) {
-                for (name, page) in await members.queryAll({ [backend] in await backend.fetchJSON("why", from: $0) }) {
-                    guard let page else { continue }
-                    absentMembers.adopt(failedMembers: MemberDiagnosis(page: page).failedMembers)
-                    queried.insert(name)
-                }
-                if delay == longestDelay || queried.isSuperset(of: members.map(\.name)) { return }
+            guard let members = status.current.cluster?.members.filter({ !queried.contains($0.name) }) else {
+                await time.sleep(until: time.now + shortestDelay)
+                continue
             }
+            for (name, page) in await members.queryAll({ [backend] in await backend.fetchJSON("why", from: $0) }) {
+                guard let page else { continue }
+                absentMembers.adopt(failedMembers: MemberDiagnosis(page: page).failedMembers)
+                queried.insert(name)
+            }
+            if delay == longestDelay || queried.isSuperset(of: members.map(\.name)) { return }
             await time.sleep(until: time.now + delay)
-            delay = min(delay * 2, longestDelay)
+            delay *= 2
         }
     }
 

@@ -355,10 +355,6 @@ extension Assessment {
     }
 }
 
-extension ClusterOverview.PositionWithLag {
-    var lag: ByteCount? { if case .known(_, let lag) = self { lag } else { nil } }
-}
-
 extension Duration {
     package var secondsRoundedUp: Int64 { components.seconds + (components.attoseconds > 0 ? 1 : 0) }
 }

@@ -47,7 +47,9 @@ package struct ClusterOverview: Sendable, Hashable {
         case unknown
         case known(LSN, lag: ByteCount)
 
-        init(_ position: LSN?, leader: LSN) {
+        package var lag: ByteCount? { if case .known(_, let lag) = self { lag } else { nil } }
+
+        package init(_ position: LSN?, leader: LSN) {
             guard let position, position != .zero else {
                 self = .unknown
                 return

@@ -41,6 +41,12 @@ package struct ClusterProblem: Sendable, Hashable {
             advice: problem.remedy?.withFullStop ?? generalAdvice)
     }
 
+    package static func checkFailed(on member: MemberName, because reason: String, advice: String) -> ClusterProblem {
+        ClusterProblem(
+            .checkFailed, on: member,
+            message: "Could not check \(member): \(Redaction.redactText(reason))".withFullStop, advice: advice)
+    }
+
     package var severity: ProblemCode.Severity { code.entry.severity }
     package var text: String { advice.isEmpty ? message : "\(message) \(advice)" }
 

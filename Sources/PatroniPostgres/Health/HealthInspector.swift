@@ -106,9 +106,7 @@ final class HealthInspector {
     }
 
     private func failure(_ reason: String, advice: String) -> ClusterProblem {
-        ClusterProblem(
-            .checkFailed, on: name, message: "Could not check \(name): \(Redaction.redactText(reason))".withFullStop,
-            advice: advice)
+        .checkFailed(on: name, because: reason, advice: advice)
     }
 
     private func runChecks(members: [MemberName], _ freshness: Freshness) async -> MemberHealth {
