@@ -34,18 +34,38 @@ import Testing
         #expect(health.problems.map(\.code) == [.checkFailed])
     }
 
-    @Test func `failed members are adopted from a member that responds late`() async throws {
+    @Test(arguments: [1, 20])
+    func `failed members are adopted from a member that responds late`(sleepsBeforeDCSRead: Int) async {
         var snapshot = StatusSnapshot.primary()
-        snapshot.cluster = threeMembers()
+        snapshot.cluster = nil
         let status = StatusHolder(snapshot)
         let backend = NotingBackend(status)
+        snapshot.cluster = threeMembers()
+        let time = SleepCountingTime { [snapshot] sleeps in
+            if sleeps == sleepsBeforeDCSRead { status.publish(snapshot) }
+            if sleeps == sleepsBeforeDCSRead + 2 {
+                backend.change { $0.whyResponses["p2"] = ["recent": [], "failed_members": ["p3"]] }
+            }
+        }
         let monitor = ProblemMonitor(
             status, LiveStatusCache(status, backend, time: time), LocalChecks(status, backend, time: time), backend,
             backups: nil, time: time)
-        async let _ = monitor.adoptFailedMembers()
-        try await eventually("the members are queried") { backend.notes.withLock { !$0.fetchedPaths.isEmpty } }
-        await time.sleep(until: time.now + .milliseconds(100))
-        backend.change { $0.whyResponses["p2"] = ["recent": [], "failed_members": ["p3"]] }
-        try await eventually("p3 is adopted") { await monitor.updateMissingMembers().failedMembers == ["p3"] }
+        await monitor.adoptFailedMembers()
+        #expect(await monitor.updateMissingMembers().failedMembers == ["p3"])
     }
+}
+
+/// Calls `onSleep` with the number of sleeps so far, instead of sleeping.
+private final class SleepCountingTime: TimeSource {
+    private let clock = SystemClock()
+    private let sleeps = Atomic(0)
+    private let onSleep: @Sendable (Int) -> Void
+
+    init(onSleep: @escaping @Sendable (Int) -> Void) { self.onSleep = onSleep }
+
+    var now: Moment { clock.now }
+    var wallTime: WallTime { clock.wallTime }
+
+    func sleep(until deadline: Moment) async { onSleep(sleeps.add(1, ordering: .relaxed).newValue) }
+
 }
