@@ -5,13 +5,14 @@ import os
 import re
 import shlex
 import textwrap
+import time
 
 from .checks import cluster, expect, healthy, refuses, shows, sql
 from .client_tls import MEMBER_LOGINS, SERVER_CERTIFICATE, write
 from .guides import token_of
 from .pages import Page
 from .sessions import TABLE, Sessions
-from .site import PROJECT, call, say, until
+from .site import PROJECT, Machine, Site, call, say, until
 
 SETUP = '/usr/share/doc/patroni-swift/examples/pgbouncer/setup'
 # A release whose recipe copied the password hashes once, and listed the members in pooler.ini.
@@ -187,19 +188,6 @@ def roles_follow(leader, app, conninfo):
         logs_in('second', True)
 
 
-def isolate_from_peers(node, nodes, sessions):
-    """The application still reaches the node, and has to move to another PgBouncer during the partition."""
-    others = [other for other in nodes if other is not node]
-    with sessions.during(f'isolation of {node.name}', disconnects=True):
-        for other in others:
-            node.run(f'ip route add blackhole {other.address}')
-        until(lambda: node.run('journalctl -u pooler | grep "stopping PgBouncer"'), 180)
-    for other in others:
-        node.run(f'ip route del blackhole {other.address}')
-    until(lambda: node.run('systemctl is-active pgbouncer'), 120)
-    return healthy(nodes, nodes)
-
-
 def renew_certificate(node, app, company):
     company.issue(node)
     say('a certificate without its key does not reach PgBouncer')
@@ -254,8 +242,6 @@ def production(site):
             with sessions.during('return of pg2'):
                 pg2.boot()
                 leader = healthy(nodes, nodes)
-            until(lambda: leader.run('patronictl ready'))
-            leader = isolate_from_peers(leader, nodes, sessions)
             sessions.verify(leader)
     with Sessions(app, spread(conninfo)) as sessions:
         with sessions.during('role changes and a renewed certificate'):
@@ -363,6 +349,74 @@ def pooler_upgrade(site):
                 serves(app, node, '/root/server.crt')
             switch_over(nodes, pg3)
         sessions.verify(pg3)
+
+
+def wait_for_poolers(nodes: list[Machine]) -> Machine:
+    """Returns the primary when a failover is possible and every PgBouncer is running."""
+    leader = healthy(nodes, nodes)
+    until(lambda: leader.run('patronictl ready'))
+    for node in nodes:
+        until(lambda node=node: node.run('systemctl is-active pgbouncer'))
+    return leader
+
+
+def boot_all(nodes: list[Machine], sessions: Sessions) -> None:
+    """A tag delays the election until every PostgreSQL is running as a replica."""
+    leader = wait_for_poolers(nodes)
+    with sessions.during('boot of all nodes', disconnects=True):
+        for node in sorted(nodes, key=lambda node: node is leader):
+            node.run('systemctl stop patroni; echo "tags: {nofailover: true}" > /etc/patroni/tags.yml')
+        for node in nodes:
+            node.die()
+        for node in nodes:
+            node.boot()
+        for node in nodes:
+            until(lambda node=node: expect(sql(node, 'SELECT pg_is_in_recovery()') == 't', f'{node.name} is not a replica'), 120)
+        time.sleep(5)
+        for node in nodes:
+            node.run('rm /etc/patroni/tags.yml; systemctl reload patroni')
+        wait_for_poolers(nodes)
+    expect(not any('read-only' in line for line in sessions.messages()), f'clients reached a replica: {sessions.messages()}')
+
+
+def isolate_from_peers(node: Machine, nodes: list[Machine], app: Machine, conninfo: str, seconds: int) -> None:
+    """The application still reaches the node, and has to move to another PgBouncer within `seconds`."""
+    others = [other.address for other in nodes if other is not node]
+    with Sessions(app, spread(conninfo)) as sessions:
+        sessions.wait_for_commits()
+        began = time.monotonic()
+        with node.firewall(f'ip saddr {{ {", ".join(others)} }} drop'):
+            until(lambda: expect(node.attempt('systemctl is-active pgbouncer')[0], 'PgBouncer is still running'), 120)
+            took = time.monotonic() - began
+            sessions.wait_for_commits()
+        say(f'the PgBouncer of the isolated {node.name} stopped after {took:.0f} s')
+        sessions.verify(wait_for_poolers(nodes))
+    expect(took < seconds, f'the limit is {seconds} s')
+
+
+def leave(node: Machine, app: Machine, conninfo: str) -> None:
+    with Sessions(app, spread(conninfo)) as sessions, sessions.during(f'{node.name} leaves', disconnects=True):
+        node.run('patroni leave --yes')
+        until(lambda: expect(node.attempt('systemctl is-active pgbouncer')[0], 'PgBouncer is still running'), 80)
+
+
+def pooler_outages(site: Site) -> None:
+    nodes, _ = cluster(site, 3)
+    app = site.machine('app1', 20)
+    sql(healthy(nodes), "CREATE ROLE app LOGIN PASSWORD 'app'")
+    sql(nodes[0], 'CREATE DATABASE app OWNER app')
+    for node in nodes:
+        node.run(f'apt-get install -y pgbouncer python3; {SETUP}')
+    conninfo = f'host={",".join(node.address for node in nodes)} port=6432 user=app password=app connect_timeout=3 tcp_user_timeout=10000'
+    conninfo += ' keepalives_idle=4 keepalives_interval=2 keepalives_count=3'
+    app.run(f'psql "{conninfo}" -c "{TABLE}"')
+    with Sessions(app, spread(conninfo)) as sessions:
+        boot_all(nodes, sessions)
+    leader = wait_for_poolers(nodes)
+    replica = next(node for node in nodes if node is not leader)
+    isolate_from_peers(replica, nodes, app, conninfo, 25)
+    isolate_from_peers(leader, nodes, app, conninfo, 55)
+    leave(leader, app, conninfo)
 
 
 def playground(site):
