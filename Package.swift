@@ -53,8 +53,8 @@ func executable(_ name: String, _ modules: Target.Dependency...) -> Target {
     .executableTarget(name: name, dependencies: modules, swiftSettings: settings)
 }
 
-func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
-    .testTarget(name: name, dependencies: dependencies + ["TestSupport"], swiftSettings: settings)
+func tests(_ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
+    .testTarget(name: name, dependencies: dependencies + ["TestSupport"], exclude: exclude, swiftSettings: settings)
 }
 
 let package = Package(
@@ -168,7 +168,9 @@ let package = Package(
                 "PatroniHTTP", "PatroniPlatform",
                 subprocess, systemPackage,
             ]),
-        tests("SimulationTests", ["PatroniSimulation", "PatroniPostgres", "PatroniPlatform", "PatroniDiagnostics"]),
+        tests(
+            "SimulationTests", ["PatroniSimulation", "PatroniPostgres", "PatroniPlatform", "PatroniDiagnostics"],
+            exclude: ["Scenarios"]),
         tests(
             "CompatibilityTests",
             ["patroni", "patronictl", "PatroniProvisioning", "PatroniWALRecovery", "PatroniMajorUpgrade"]),

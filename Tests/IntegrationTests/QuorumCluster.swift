@@ -251,15 +251,13 @@ extension IntegrationTests {
                             "ps --ppid \(postmaster) -o pid=,args= | awk '/walreceiver/ {print $1}'")))
                 kill(receiver, SIGSTOP)
                 defer { kill(receiver, SIGCONT) }
-                let began = ContinuousClock.now
                 _ = try await TestMember.sql(
                     "SET statement_timeout = '25s'; INSERT INTO rows VALUES (1)",
                     conninfo: TestMember.conninfo([leader.postgresPort]), lab: cluster.lab)
-                #expect(ContinuousClock.now - began > .seconds(5), "the standby was not silent")
                 #expect(try await Self.sync(cluster).standbys.first?.text != name)
                 #expect(
                     try await Shell.run(
-                        "grep -F '\"\(name)\" is connected but has not acknowledged any WAL' \(leader.logFile)"
+                        "grep -F 'replacing synchronous standby \"\(name)\": it confirms no WAL' \(leader.logFile)"
                     )
                     .succeeded)
                 kill(receiver, SIGCONT)

@@ -18,7 +18,8 @@ extension IntegrationTests {
                 let other = try #require(try await cluster.replicas().first)
                 let forecast = try await ask(other, "what-if \(leader.name) dies")
                 #expect(forecast["next_leaders"]?.array?.count == 2, "\(forecast)")
-                #expect(try await other.control("ready --allow-downtime 60s").status == 0)
+                let ready = try await other.control("ready --allow-downtime 60s")
+                #expect(ready.status == 0, "\(ready)")
                 let refused = try await other.control("ready --allow-downtime 1s")
                 #expect(refused.status == 1 && refused.output.contains("If \(leader.name) failed"), "\(refused)")
 
