@@ -2,6 +2,7 @@
 
 import Glibc
 import PatroniSupport
+import TestSupport
 import Testing
 
 extension IntegrationTests {
@@ -18,7 +19,11 @@ extension IntegrationTests {
                 let other = try #require(try await cluster.replicas().first)
                 let forecast = try await ask(other, "what-if \(leader.name) dies")
                 #expect(forecast["next_leaders"]?.array?.count == 2, "\(forecast)")
-                let ready = try await other.control("ready --allow-downtime 60s")
+                // An agent's first check loads PostgreSQL's message catalogues, and can time out on a busy host.
+                let ready = try await eventually("the readiness is known") {
+                    let result = try await other.control("ready --allow-downtime 60s")
+                    return result.status == 3 ? nil : result
+                }
                 #expect(ready.status == 0, "\(ready)")
                 let refused = try await other.control("ready --allow-downtime 1s")
                 #expect(refused.status == 1 && refused.output.contains("If \(leader.name) failed"), "\(refused)")
