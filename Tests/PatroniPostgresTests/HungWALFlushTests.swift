@@ -31,7 +31,11 @@ import Testing
             kill(pid, SIGSTOP)
             try await observer.execute("SET synchronous_commit = off; INSERT INTO public.t SELECT", by: soon())
             await time.sleep(until: time.now + .seconds(1))
-            let sql = "SELECT 1 FROM pg_stat_activity WHERE wait_event_type = 'LWLock' AND wait_event = 'WALWrite'"
+            // The backend might have been suspended while it was still waiting for the lock.
+            let sql = """
+                SELECT 1 FROM pg_stat_activity
+                WHERE wait_event_type = 'LWLock' AND wait_event = 'WALWrite' AND pid <> \(pid)
+                """
             return try await !observer.query(sql, by: soon()).isEmpty
         }
         return pid
