@@ -67,5 +67,4 @@ private final class SleepCountingTime: TimeSource {
     var wallTime: WallTime { clock.wallTime }
 
     func sleep(until deadline: Moment) async { onSleep(sleeps.add(1, ordering: .relaxed).newValue) }
-
 }
