@@ -231,12 +231,14 @@ extension IntegrationTests {
             }
         }
 
-        @Test func `a synchronous standby that confirms nothing is replaced within a ttl, and comes back`()
+        @Test(arguments: [2, 3])
+        func `a synchronous standby that confirms nothing is replaced within a ttl, and comes back`(members: Int)
             async throws
         {
             var options = ClusterOptions()
             options.dynamic.append("synchronous_mode: true")
-            try await TestCluster.with(.etcd3, options: options) { cluster in
+            let agents = Array(repeating: try await Lab.shared.value.ours, count: members)
+            try await TestCluster.with(.etcd3, members: agents, options: options) { cluster in
                 let leader = try await cluster.waitForLeader()
                 let name = try await eventually("a synchronous standby") {
                     try await Self.sync(cluster).standbys.first?.text
@@ -255,15 +257,15 @@ extension IntegrationTests {
                     "SET statement_timeout = '25s'; INSERT INTO rows VALUES (1)",
                     conninfo: TestMember.conninfo([leader.postgresPort]), lab: cluster.lab)
                 #expect(try await Self.sync(cluster).standbys.first?.text != name)
-                #expect(
-                    try await Shell.run(
-                        "grep -F 'replacing synchronous standby \"\(name)\": it confirms no WAL' \(leader.logFile)"
-                    )
-                    .succeeded)
+                let warning =
+                    members == 2
+                    ? "\"\(name)\" is connected but has not acknowledged any WAL"
+                    : "replacing synchronous standby \"\(name)\": it confirms no WAL"
+                #expect(try await Shell.run("grep -F '\(warning)' \(leader.logFile)").succeeded)
                 kill(receiver, SIGCONT)
                 _ = try await leader.rest("PATCH", "/config", #"{"synchronous_node_count": 2}"#)
                 try await eventually("\(name) is synchronous again") {
-                    try await Self.sync(cluster).standbys.count == 2 ? true : nil
+                    try await Self.sync(cluster).standbys.count == members - 1 ? true : nil
                 }
             }
         }

@@ -33,7 +33,7 @@ extension Assessment {
 
     /// An agent starts PostgreSQL only after its first DCS request has succeeded or timed out.
     func firstDCSContactProblem(of name: MemberName) -> ClusterProblem? {
-        guard health(of: name) != nil, status(of: name)?.hasNeverReachedDCS == true else { return nil }
+        guard health(of: name) != nil, status(of: name)?.peer.hasNeverReachedDCS == true else { return nil }
         return ClusterProblem(
             .memberWithoutDCS, on: name, shortLabel: "waiting for the DCS",
             message: "PostgreSQL on \(name) is stopped, and its agent has not reached the DCS since it started.",

@@ -18,8 +18,6 @@ struct ReportedStatus: Sendable {
     let receivedPosition: LSN?
     let isReplayPaused: Bool
     let isFailsafeActive: Bool
-    /// Whether the agent reports that it has not reached the DCS since it started.
-    let hasNeverReachedDCS: Bool
     /// False for Patroni.
     let reportsProgram: Bool
     let slotProblems: [String: SlotProblem]
@@ -35,7 +33,7 @@ struct ReportedStatus: Sendable {
         receivedPosition = page["xlog"]?["received_location"]?.int.flatMap(LSN.init(number:))
         isReplayPaused = page["xlog"]?["paused"] == true
         isFailsafeActive = page["failsafe_mode_is_active"] == true
-        (hasNeverReachedDCS, reportsProgram) = (page["dcs_last_seen"] == 0, page["program"] != nil)
+        reportsProgram = page["program"] != nil
         slotProblems = SlotProblem.all(in: page)
         streams = (page["replication"]?.array ?? []).compactMap { row in
             guard row["state"] == "streaming", let name = row["application_name"]?.string else { return nil }

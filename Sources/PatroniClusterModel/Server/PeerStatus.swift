@@ -47,12 +47,14 @@ package struct PeerResponse: Sendable, Hashable, Codable {
     /// Whether the member was the leader, has rebooted within `ttl`, and has not been replaced. Patroni and older
     /// builds do not report it.
     package var isRecoveringAsLeader: Bool?
+    /// True if the agent has not reached the DCS since it started, and otherwise nil. Patroni serves no API in that state.
+    package var hasNeverReachedDCS: Bool?
 
     private enum CodingKeys: String, CodingKey {
         case isInRecovery, position, timeline, tags, hasWatchdogFailed, dcsLastSeen, isReceivingWAL = "isReceiving",
             systemIdentifier
         case failsafePromiseRecipient = "failsafeLeader", site, isUnconfirmedClone, syncBeforeDCSRestore, replacedData
-        case replayedPosition, isReplayBlocked, isRecoveringAsLeader
+        case replayedPosition, isReplayBlocked, isRecoveringAsLeader, hasNeverReachedDCS
     }
 
     package init(
@@ -93,6 +95,7 @@ package struct PeerResponse: Sendable, Hashable, Codable {
         syncBeforeDCSRestore = page["sync_before_dcs_restore"].map { SyncState(stored: $0.text(), version: nil) }
         replacedData = ReplacedData(statusPage: statusPage)
         dcsLastSeen = page["dcs_last_seen"]?.int ?? 0
+        hasNeverReachedDCS = page["dcs_last_seen"] == 0 ? true : nil
         systemIdentifier = page["database_system_identifier"]?.string.flatMap(SystemIdentifier.init)
         failsafePromiseRecipient = page["failsafe_leader"]?.string.map { MemberName($0) }
         isReceivingWAL = page["replication_state"]?.string == "streaming"

@@ -67,6 +67,7 @@ package struct PromotionEligibility: Sendable, Hashable {
     package func promotionObstacle(for peer: PeerStatus) -> PromotionObstacle? {
         if let obstacle = permanentPromotionObstacle(for: peer) { return obstacle }
         guard let position = peer.response?.position else { return .notRunning }
+        if peer.response?.hasNeverReachedDCS == true { return .withoutDCS }
         let lag = position.lag(behind: cluster?.status.leaderLSN ?? .zero)
         if lag > settings.maximumLagOnFailover, !isLeaderInSyncKey(peer.name) { return .tooFarBehind(lag) }
         return timelineObstacle(for: peer.response?.timeline)

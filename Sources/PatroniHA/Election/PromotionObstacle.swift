@@ -67,6 +67,8 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
     private enum LowerPriorityCodingKeys: String, CodingKey { case than, theirs, ours }
     private enum RaceBackoffCodingKeys: String, CodingKey { case left }
 
+    static let withoutDCS = PromotionObstacle.other("has not reached the DCS since its agent started")
+
     static func unreadablePlan(in key: String) -> PromotionObstacle {
         .other("is not promoted because the DCS key \"\(key)\" does not contain a valid plan")
     }

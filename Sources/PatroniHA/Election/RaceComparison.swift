@@ -101,7 +101,8 @@ enum RaceComparison {
             """
             This member leaves the election to any reachable member that has more WAL and is eligible for promotion. \
             If both members are still receiving WAL after loop_wait seconds, an LSN difference of up to \
-            maximum_lag_on_failover is ignored (HA-099).
+            maximum_lag_on_failover is ignored (HA-099). The wait for a member that has not reached the DCS since its \
+            agent started ends after loop_wait plus retry_timeout.
             """
         ) { situation in
             // A rebuilt member also yields to one that cannot be elected, whose commits its promotion would destroy.
@@ -260,9 +261,13 @@ enum RaceComparison {
     }
 
     /// Whether the peer can join the leader race. `/failsafe` does not list a peer that has been disconnected from the
-    /// DCS, although it might have kept streaming.
+    /// DCS, although it might have kept streaming. An agent that started without the DCS gets the time for one more
+    /// attempt, because the agents do not reconnect simultaneously after a DCS outage.
     private static func canJoinRace(_ peer: PeerStatus, _ situation: Situation) -> Bool {
-        !situation.promotionEligibility.isMissingFromFailsafeKey(peer.name)
+        let reconnectionTime = situation.settings.loopWait + situation.settings.retryTimeout
+        return !situation.promotionEligibility.isMissingFromFailsafeKey(peer.name)
+            && (peer.response?.hasNeverReachedDCS != true
+                || situation.hasLeaderLockBeenFree(forLessThan: reconnectionTime))
     }
 
     /// Whether the peer is a quorum voter on this member's timeline that can never be promoted. Its additional WAL was not

@@ -41,7 +41,8 @@ struct OutageCheck {
     // MARK: Invariant 19: commits resume without an operator, even if the leader's node stays down
 
     private mutating func checkPrimaryReturns(_ world: SimulationWorld) {
-        let agents = world.members.count { $0.agentProcess != nil && $0.agentDownCount == 0 }
+        let connected = world.members.filter { world.network.isOpen(from: .member($0.index), to: .dcs) }
+        let agents = connected.count { $0.agentProcess != nil && $0.agentDownCount == 0 }
         let isAvailable = world.members.indices.contains { index in
             world.postgresServers.canCommit(on: ServerID(index))
                 // In strict mode, a primary without a replica cannot commit.
@@ -50,7 +51,9 @@ struct OutageCheck {
         if let rebootedPrimary, world.postgresServers.acceptsWrites(on: rebootedPrimary.server) {
             self.rebootedPrimary = nil
         }
-        guard !isAvailable, !world.dcsFaults.isDown, agents >= world.members.count - 1, Self.hasCandidate(world) else {
+        guard !isAvailable, !world.dcsFaults.isDown, agents >= world.members.count - 1,
+            Self.hasCandidate(among: connected, world)
+        else {
             unavailableSince = nil
             return
         }
@@ -62,12 +65,12 @@ struct OutageCheck {
     }
 
     /// Returns whether a member with a running agent has data that the DCS shows to be recent enough for a failover.
-    static func hasCandidate(_ world: SimulationWorld) -> Bool {
+    static func hasCandidate(among members: [SimulatedMember], _ world: SimulationWorld) -> Bool {
         let cluster = world.dcs.cluster
         let maximumLag =
             cluster.configuration?.values["maximum_lag_on_failover"]?.int.map(ByteCount.init)
             ?? ClusterSettings().maximumLagOnFailover
-        return world.members.contains { member in
+        return members.contains { member in
             guard member.agentProcess != nil, let wal = world.postgresServers[ServerID(member.index)].files?.wal,
                 wal != world.repositoryBackup?.wal, wal.timeline >= cluster.timeline ?? Timeline(1)
             else { return false }

@@ -47,7 +47,7 @@ extension SimulationPlan {
     }
 
     /// The leader's node or all nodes lose power while the replicas lag slightly, with or without the DCS. The nodes boot
-    /// before or after the leader lock expires, and the leader's node sometimes stays down.
+    /// before or after the leader lock expires, and the leader's node sometimes stays down or boots without the DCS.
     private func planPowerLoss(_ source: inout RandomSource, duringBatch: Bool, recoversSlowly: Bool) -> [Link] {
         let replicas = members.indices.dropFirst()
         let downtime = source.duration(source.chance(50) ? .seconds(1)...(.seconds(12)) : .seconds(12)...(.seconds(70)))
@@ -62,9 +62,13 @@ extension SimulationPlan {
             replicas.map { Link(.slowReception($0, bytesPerSecond: 0), for: .seconds(2)) }, by: .seconds(5))
         let staysDown = !replicas.isEmpty && source.chance(20)
         links.append(Link(.nodeCrash(0), after: .seconds(1), for: staysDown ? Self.longDowntime : downtime))
-        guard source.chance(80) else { return links }
-        links += replicas.map { Link(.nodeCrash($0), for: source.duration(downtime / 2...downtime + .seconds(5))) }
-        if source.chance(50) { links.append(Link(.dcsOutage(isForgiving: true), for: downtime)) }
+        if source.chance(80) {
+            links += replicas.map { Link(.nodeCrash($0), for: source.duration(downtime / 2...downtime + .seconds(5))) }
+            if source.chance(50) { links.append(Link(.dcsOutage(isForgiving: true), for: downtime)) }
+        }
+        if !replicas.isEmpty, !staysDown, source.chance(25) {
+            links.append(Link(.dcsPartition(0), for: Self.longDowntime))
+        }
         return links
     }
 

@@ -22,7 +22,7 @@ extension SimulationWorld {
     /// enough. Only an operator can accept the possible loss.
     func failOverIfLostDiskLeftNoCandidate() {
         postgresServers.advance(to: now)
-        guard dcs.cluster.leader == nil, !OutageCheck.hasCandidate(self) else { return }
+        guard dcs.cluster.leader == nil, !OutageCheck.hasCandidate(among: members, self) else { return }
         func progress(_ member: Int) -> (Timeline, LSN) {
             let server = postgresServers[ServerID(member)]
             return (server.files?.wal.timeline ?? Timeline(1), server.walEnd)

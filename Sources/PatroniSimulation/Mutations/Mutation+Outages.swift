@@ -15,6 +15,9 @@ extension Mutation {
             "A leader that was rebuilt from an old backup still counts as the leader in /sync.",
             .outages, [.backupNeverReplacesNewerCopy], within: 200, .injectedBug(.trustsRebuiltLeader)),
         Mutation(
+            "waits-for-member-without-dcs", "The election is left to a member that has rebooted without the DCS.",
+            .outages, [.primaryReturns], within: 1000, .injectedBug(.waitsForMemberWithoutDCS)),
+        Mutation(
             "promises-without-quorum", "The status message promises a promotion, although too few voters are left.",
             .quorum, [.promisedPromotionHappens], within: 200, .injectedBug(.promisesWithoutQuorum)),
     ]

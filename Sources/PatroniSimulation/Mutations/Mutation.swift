@@ -147,6 +147,8 @@ enum InjectedBug: Sendable, Equatable {
     case reportsSnapshotWaitOnlyIfStreaming
     /// A new clone is not reported as such if `/sync` lists no standby.
     case trustsRebuiltLeader
+    /// A member that has never reached the DCS counts as a candidate.
+    case waitsForMemberWithoutDCS
     /// The status message promises a promotion although too few quorum standbys are left.
     case promisesWithoutQuorum
 }

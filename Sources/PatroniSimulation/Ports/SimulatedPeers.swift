@@ -195,8 +195,9 @@ extension SimulationWorld {
         }
         let page = JSON.object(StatusPage.json(snapshot, now: members[to].clock.localTime(atGlobal: now)))
         // An unusable response counts as no response, as in MemberClient.
-        let response = PeerResponse(statusPage: page).flatMap { $0.isUsableInElection ? $0 : nil }
-        send(from: to, to: from) { reply(response) }
+        var response = PeerResponse(statusPage: page).flatMap { $0.isUsableInElection ? $0 : nil }
+        if plan.injectedBug == .waitsForMemberWithoutDCS { response?.hasNeverReachedDCS = nil }
+        send(from: to, to: from) { [response] in reply(response) }
     }
 
     /// Simulates `POST /failsafe`, which is retried every second until a reply arrives.
