@@ -169,15 +169,23 @@ extension RealSituation {
         },
         RealSituation(
             "Replica problems", "A replica is not streaming and reports the cause",
-            ["pg1 has no pg_hba.conf entry for replication": "no pg_hba.conf entry for replication…"]
+            [
+                "pg1 has no pg_hba.conf entry for replication": "no pg_hba.conf entry for replication…",
+                "candidates: pg2, pg3": "candidate: pg2",
+            ]
         ) { stage in
             let lines = Stage.accessLines.dropLast().map { "\"\($0)\"" }.joined(separator: ", ")
             try await stage.change("{\"postgresql\": {\"pg_hba\": [\(lines)]}}")
             try await stage.reconnect(stage.pg3)
+            // pg3 is a candidate until the next WAL record, which a background process could write at any time.
+            try await stage.leader.sql("INSERT INTO orders DEFAULT VALUES")
         },
-        RealSituation("Replica problems", "The replication password was changed") { stage in
+        RealSituation(
+            "Replica problems", "The replication password was changed", ["candidates: pg2, pg3": "candidate: pg2"]
+        ) { stage in
             try await stage.leader.sql("ALTER ROLE replicator PASSWORD 'another'")
             try await stage.reconnect(stage.pg3)
+            try await stage.leader.sql("INSERT INTO orders DEFAULT VALUES")
         },
     ]
 }

@@ -59,14 +59,11 @@ extension RealSituation {
             try await stage.leader.sql("ALTER SYSTEM SET synchronous_standby_names = 'dc2'")
             try await stage.leader.sql("SELECT pg_reload_conf()")
         },
-        RealSituation(
-            "Writes blocked or rejected", "The synchronous standby's disk hangs", ["of pg2": "of pg…"], from: 1
-        ) { stage in
-            // Commits wait for a silent standby for half a ttl.
+        RealSituation("Writes blocked or rejected", "The synchronous standby's disk hangs", from: 1) { stage in
+            // Commits wait for half of ttl, but only if no other standby can replace the stalled one.
+            try await stage.configure("tags: {nosync: true}", stage.pg3)
             try await stage.change(#"{"ttl": 120, "synchronous_mode": true}"#)
-            let standby = try await stage.leader.sql(
-                "SELECT application_name FROM pg_stat_replication WHERE sync_state = 'sync'")
-            try await stage.touch("hung", try stage.cluster.member(standby))
+            try await stage.touch("hung", stage.pg2)
         },
         RealSituation("Writes blocked or rejected", "default_transaction_read_only is on") { stage in
             try await stage.leader.sql("ALTER SYSTEM SET default_transaction_read_only = on")
