@@ -8,7 +8,7 @@ extension RealSituation {
     static let working: [RealSituation] = [
         RealSituation("Writes available", "Healthy cluster") { _ in },
         RealSituation("Writes available", "Single-member cluster", from: 1, views: [.top, .ready, .why]) { stage in
-            try await stage.change(#"{"member_slots_ttl": 0}"#)
+            try await stage.change(#"{"member_slots_ttl": 0, "removed_members": ["pg2", "pg3"]}"#)
             for member in [stage.pg2, stage.pg3] { try await member.stop() }
         },
         RealSituation("Writes available", "Pending restart", ["on pg2.": "on pg2 for max_connections."]) { stage in
