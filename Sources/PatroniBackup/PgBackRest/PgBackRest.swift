@@ -150,7 +150,7 @@ package struct PgBackRest: Sendable, Hashable {
         return TimelineHistory(historyFile: try await run("repo-get", [path.string]))
     }
 
-    /// Returns when the stanza was created or last upgraded, in seconds since 1970.
+    /// Returns when the stanza was last created, upgraded or backed up, in seconds since 1970.
     func archiveInfoModificationTime() async throws(BackupError) -> Int64 {
         try await json(from: "repo-ls", ["archive/\(stanza)"])["archive.info"]?["time"]?.int ?? 0
     }

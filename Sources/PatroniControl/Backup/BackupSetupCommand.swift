@@ -120,7 +120,16 @@ struct BackupSetupCommand: ControlCommand {
             """)
     }
 
+    /// A backup that ends during the checks changes the stanza's identity, so a difference must be seen twice.
     private static func check(
+        _ proposal: StanzaProposal, on view: ClusterView, _ session: ControlSession
+    ) async throws(ControlError) -> [MemberName: MemberBackupCheck] {
+        let checks = try await checkOnce(proposal, on: view, session)
+        if Set(checks.values.map(\.stanzaIdentity)).count == 1 { return checks }
+        return try await checkOnce(proposal, on: view, session)
+    }
+
+    private static func checkOnce(
         _ proposal: StanzaProposal, on view: ClusterView, _ session: ControlSession
     ) async throws(ControlError) -> [MemberName: MemberBackupCheck] {
         let results = await view.cluster.members.queryAll { member in
