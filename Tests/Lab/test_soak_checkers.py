@@ -100,9 +100,15 @@ class ProgressTests(unittest.TestCase):
 
 
 class SplitBrainTests(unittest.TestCase):
-    def fails(self, *spans, patroni=''):
-        writes = [write('a', time) for time in range(1, 100)] + [write('b', time + 0.5) for time in range(40, 100)]
+    def fails(self, *spans, patroni='', until=100):
+        writes = [write('a', time) for time in range(1, 100)] + [write('b', time + 0.5) for time in range(40, until)]
         return fails(SplitBrain, system(writes, patroni=patroni), *spans)
+
+    def test_one_primary_must_stop_after_patroni_has_used_a_restored_lock(self):
+        restore = span('restore-dcs', 28, 30)
+        self.assertFalse(self.fails(restore, patroni='b', until=42))
+        self.assertTrue(self.fails(restore, patroni='b'))
+        self.assertTrue(self.fails(restore, until=42))
 
     def test_the_primary_that_did_not_stop_is_responsible(self):
         self.assertTrue(self.fails(span('isolate-node', 5, 99, 'a'), patroni='b'))

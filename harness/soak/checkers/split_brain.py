@@ -45,14 +45,14 @@ class SplitBrain(Checker):
         freezes = [span for span in period.spans if span.action == 'freeze-node' and span.target == older.member]
         if all(any(span.start - 1 < write.sent < span.end + RESUME_TOLERANCE for span in freezes) for write in writes):
             return 'a frozen host resumed before its fencer was scheduled'
-        promoted, timeout = self.history.terms()[newer][0], self.setup.failover_timeout
+        (promoted, last_commit), timeout = self.history.terms()[newer], self.setup.failover_timeout
 
         def led_to_promotion(span: Span) -> bool:
             return span.start < promoted < span.end + timeout
 
-        # The older primary must stop when its agent is running again and the cluster has left maintenance mode.
+        # One primary must stop when the older one's agent is running again and the cluster has left maintenance mode.
         obstacles = [span.end for span in period.spans if span.action in ('pause', 'restore-dcs') or span.affects(older.member)]
-        if max(write.sent for write in writes) > max(obstacles, default=0) + timeout:
+        if min(last_commit, max(write.sent for write in writes)) > max(obstacles, default=0) + timeout:
             return ''
         failovers = [span for span in period.steps('failover') if span.is_disruptive and span.target == newer.member]
         if any(
