@@ -96,9 +96,13 @@ package struct DCSRollbackDetector: Sendable, Hashable {
         to cluster: Cluster, at now: Moment, ttl: Duration, reclaimDeadline: Moment?,
         ownData: DataDirectoryState = .empty
     ) {
-        // If the DCS is restored twice, keep the `/sync` value from before the first restore. The value seen between
-        // the two restores came from a backup.
-        let isSyncStale = rollback.map { $0.syncVersionInRestoredDCS == lastSeen.sync.version } ?? false
+        // If the DCS is restored twice, the keys that have not changed between the restores came from a backup. They are
+        // still newer than this member's earlier state if they show a promotion that it has missed.
+        let hasMissedPromotion =
+            rollback?.newestTimelineBeforeRollback.map { $0 < lastSeen.newestTimeline ?? $0 } ?? false
+        let pending = hasMissedPromotion ? nil : rollback
+        let isSyncStale = pending.map { $0.syncVersionInRestoredDCS == lastSeen.sync.version } ?? false
+        let newerLeader = lastSeen.leader == pending?.leaderInRestoredDCS ? nil : lastSeen.leader
         var new = DCSRollback(
             syncBeforeRollback: isSyncStale ? rollback?.syncBeforeRollback ?? lastSeen.sync : lastSeen.sync)
         new.systemIdentifier = rollback?.systemIdentifier ?? lastSeen.systemIdentifier
@@ -106,7 +110,7 @@ package struct DCSRollbackDetector: Sendable, Hashable {
             [lastSeen.historyTimeline, rollback?.historyTimelineBeforeRollback].compactMap(\.self).max()
         new.newestTimelineBeforeRollback =
             [lastSeen.newestTimeline, rollback?.newestTimelineBeforeRollback].compactMap(\.self).max()
-        new.leaderBeforeRollback = rollback?.leaderBeforeRollback ?? lastSeen.leader
+        new.leaderBeforeRollback = newerLeader ?? rollback?.leaderBeforeRollback ?? lastSeen.leader
         if new.leaderBeforeRollback != nil, cluster.leaderName != new.leaderBeforeRollback {
             new.formerLeaderLeaseEnd = now + ttl
         }
