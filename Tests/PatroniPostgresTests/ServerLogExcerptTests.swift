@@ -107,4 +107,10 @@ import Testing
         let known = ServerLogText(start + "PANIC:  out of memory\nCONTEXT:  SQL statement \"planted\"")
         #expect(known.exitReason == "out of memory" && known.currentServerError == "out of memory")
     }
+
+    @Test func `a promotion ends a replica's error`() {
+        let error = "FATAL:  could not connect to the primary server: Connection refused\nLOG:  database system is "
+        #expect(ServerLogText(error + "ready to accept read-only connections").currentServerError != nil)
+        #expect(ServerLogText(error + "ready to accept connections").currentServerError == nil)
+    }
 }

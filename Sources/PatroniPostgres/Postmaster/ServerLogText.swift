@@ -181,9 +181,10 @@ struct ServerLogText: Sendable, Hashable {
         return isTruncated
     }
 
-    /// The last fatal error of a server process, unless streaming has started since.
+    /// The last fatal error of a server process, unless the server has started streaming or become a primary since.
     var currentServerError: String? {
-        let last = messages.last { $0.isFatal && !$0.isClientError || $0.text.hasPrefix("started streaming WAL") }
+        let successes = ["started streaming WAL", "database system is ready to accept connections"]
+        let last = messages.last { $0.isFatal && !$0.isClientError || successes.contains(where: $0.text.hasPrefix) }
         guard let last, last.isFatal else { return nil }
         // The WAL receiver's errors are about another server, and its address and answer are needed for a diagnosis.
         guard last.isSessionError || !mightHaveSessions else { return last.allowedText ?? Self.omittedText }
