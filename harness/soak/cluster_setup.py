@@ -68,9 +68,14 @@ class Setup:
         return {member.name for member in self.members[0 if is_pair else 2 :]}
 
     @property
+    def reconnection_time(self) -> int:
+        """The seconds for one HA cycle and one DCS request."""
+        return int(self.settings.get('loop_wait', 10)) + int(self.settings.get('retry_timeout', 10))
+
+    @property
     def failover_timeout(self) -> int:
         """The seconds for the expiry of the leader lock, one HA cycle, one DCS request, and a promotion."""
-        return self.ttl + int(self.settings.get('loop_wait', 10)) + int(self.settings.get('retry_timeout', 10)) + PROMOTION_TIME
+        return self.ttl + self.reconnection_time + PROMOTION_TIME
 
     @property
     def ttl(self) -> int:

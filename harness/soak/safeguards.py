@@ -24,10 +24,6 @@ def _ttl(setup: Setup) -> float:
     return setup.ttl
 
 
-def _reconnection_time(setup: Setup) -> float:
-    return int(setup.settings.get('loop_wait', 10)) + int(setup.settings.get('retry_timeout', 10))
-
-
 def _until_repaired(_: Setup) -> float:
     """The safeguard lasts as long as the fault. The availability checker bounds the time after that."""
     return math.inf
@@ -39,7 +35,7 @@ SAFEGUARDS = {
     'failsafe-restart': Safeguard('waiting up to ttl seconds after the agent restart', _ttl),
     'empty-dcs': Safeguard('the DCS has no configuration for this cluster; delaying the election', _ttl),
     'former-lease': Safeguard('the DCS has lost recent changes, and ".*" might still be the primary', _ttl),
-    'peer-without-dcs': Safeguard('has not reached the DCS since its agent started', _reconnection_time),
+    'peer-without-dcs': Safeguard('has not reached the DCS since its agent started', lambda setup: setup.reconnection_time),
     'fencer': Safeguard('fencer: killed PostgreSQL', _until_repaired),
     'suspension': Safeguard('suspending PostgreSQL to prevent split-brain', _ttl),
 }
