@@ -113,4 +113,12 @@ import Testing
         #expect(ServerLogText(error + "ready to accept read-only connections").currentServerError != nil)
         #expect(ServerLogText(error + "ready to accept connections").currentServerError == nil)
     }
+
+    @Test(.enabled(if: !MessageCatalogs.translations(of: [Array("ERROR".utf8)]).isEmpty))
+    func `a promotion ends a replica's error in any installed language`() throws {
+        for found in MessageCatalogs.translations(of: [Array("database system is ready to accept connections".utf8)]) {
+            let message = try #require(MessageFormat(found.translated).text(with: [:]) { value, _ in value })
+            #expect(ServerLogText("FATAL:  out of memory\nLOG:  " + message).currentServerError == nil, "\(message)")
+        }
+    }
 }

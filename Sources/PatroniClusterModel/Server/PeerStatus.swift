@@ -48,6 +48,7 @@ package struct PeerResponse: Sendable, Hashable, Codable {
     /// builds do not report it.
     package var isRecoveringAsLeader: Bool?
     /// True if the agent has not reached the DCS since it started, and otherwise nil. Patroni serves no API in that state.
+    /// `dcsLastSeen` does not imply this, because its 0 also means that the time was not reported.
     package var hasNeverReachedDCS: Bool?
 
     private enum CodingKeys: String, CodingKey {

@@ -182,10 +182,13 @@ struct ServerLogText: Sendable, Hashable {
     }
 
     /// The last fatal error of a server process, unless the server has started streaming or become a primary since.
+    /// This call can block.
     var currentServerError: String? {
         let successes = ["started streaming WAL", "database system is ready to accept connections"]
-        let last = messages.last { $0.isFatal && !$0.isClientError || successes.contains(where: $0.text.hasPrefix) }
-        guard let last, last.isFatal else { return nil }
+        guard let index = messages.lastIndex(where: { $0.isFatal && !$0.isClientError }),
+            !messages[index...].contains(where: { successes.contains(where: ($0.allowedText ?? "").hasPrefix) })
+        else { return nil }
+        let last = messages[index]
         // The WAL receiver's errors are about another server, and its address and answer are needed for a diagnosis.
         guard last.isSessionError || !mightHaveSessions else { return last.allowedText ?? Self.omittedText }
         return Redaction.redactText(last.text.split(whereSeparator: \.isNewline).joined(separator: " "))
