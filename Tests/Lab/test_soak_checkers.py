@@ -110,6 +110,12 @@ class SplitBrainTests(unittest.TestCase):
         self.assertTrue(self.fails(restore, patroni='b'))
         self.assertTrue(self.fails(restore, until=42))
 
+    def test_one_primary_must_stop_after_maintenance_mode(self):
+        pause, failover = span('pause', 5, 30), span('failover', 27, 29, 'b')
+        self.assertFalse(self.fails(pause, failover, until=45))
+        self.assertTrue(self.fails(pause, failover))
+        self.assertTrue(self.fails(pause, until=45))
+
     def test_the_primary_that_did_not_stop_is_responsible(self):
         self.assertTrue(self.fails(span('isolate-node', 5, 99, 'a'), patroni='b'))
         self.assertFalse(self.fails(span('isolate-node', 5, 99, 'a'), patroni='a'))
