@@ -60,6 +60,20 @@ tests:
       exp_annotations: {summary: 'shop has no primary, or its primary is unreachable'}
     - exp_labels: {severity: critical, scope: billing}
       exp_annotations: {summary: 'billing has no primary, or its primary is unreachable'}
+- name: all members are unreachable soon after monitoring began, and stay so for hours
+  interval: 1m
+  input_series:
+  - {series: 'up{job="patroni",instance="10.0.0.1:8008"}', values: 1x10 0x200}
+  - {series: 'patroni_primary{job="patroni",instance="10.0.0.1:8008",scope="shop"}', values: 1x10 stale}
+  # This cluster is removed from the scrape configuration.
+  - {series: 'patroni_primary{job="patroni",instance="10.0.1.1:8008",scope="crm"}', values: 1x30 stale}
+  alert_rule_test:
+  - eval_time: 13m
+    alertname: PatroniNoPrimary
+    exp_alerts: &no-primary
+    - exp_labels: {severity: critical, scope: shop}
+      exp_annotations: {summary: 'shop has no primary, or its primary is unreachable'}
+  - {eval_time: 3h, alertname: PatroniNoPrimary, exp_alerts: *no-primary}
 - name: two primaries, and a replica that has stopped
   interval: 1m
   input_series:

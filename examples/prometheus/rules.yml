@@ -4,9 +4,10 @@ groups:
 - name: patroni
   rules:
   - alert: PatroniNoPrimary
-    # The second term matches a cluster whose members have all become unreachable.
+    # The second term matches a cluster whose members have all become unreachable: for a day, or for an hour if its targets are removed.
     expr: sum by (scope) (patroni_primary + patroni_standby_leader) == 0 or
-      group by (scope) (patroni_primary offset 1h) unless group by (scope) (patroni_primary)
+      group by (scope) (last_over_time(patroni_primary[1h]) or last_over_time(patroni_primary[1d]) and on (job, instance) up == 0)
+      unless group by (scope) (patroni_primary)
     for: 1m
     labels: {severity: critical}
     annotations: {summary: '{{ $labels.scope }} has no primary, or its primary is unreachable'}
