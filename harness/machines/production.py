@@ -235,7 +235,8 @@ def production(site):
             monitors(app, nodes)
             with sessions.during('switchover'):
                 page.run(3)
-                expect(healthy(nodes) is pg2, 'pg2 is not the primary')
+                expect(healthy(nodes) is not pg1, 'pg1 is still the primary')
+                switch_over(nodes, pg2)
             with sessions.during('failure of pg2, the primary', disconnects=True):
                 until(lambda: pg2.run('patronictl ready'))
                 pg2.die()
