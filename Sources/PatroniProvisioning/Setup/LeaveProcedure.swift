@@ -95,7 +95,7 @@ struct LeaveProcedure {
 
     /// Stops the services that take part in the cluster, and removes this node from etcd.
     private func withdraw(withoutContactingCluster: Bool, under claim: OperationClaim? = nil) async throws(NodeError) {
-        if !withoutContactingCluster { try await switchOverIfLeader() }
+        if !withoutContactingCluster { try await switchOverIfLeader(under: claim) }
         try await claim?.require()
         try await host.services.disableAndStop(Services.maintenance)
         try await host.services.disableAndStop(Services.joinService)
@@ -127,11 +127,18 @@ struct LeaveProcedure {
         try OwnedFile.remove(settings.socketFile, settings.statusFile)
     }
 
-    private func switchOverIfLeader() async throws(NodeError) {
+    private func switchOverIfLeader(under claim: OperationClaim?) async throws(NodeError) {
         guard hasAgent, try await host.services.isRunning(Services.agent) else { return }
         let member = try LocalMember(host)
         guard let leader = try await member.cluster().leaderMember, leader.name.text == node.name else { return }
-        try await member.switchOver(from: leader)
+        try await claim?.require()
+        do {
+            try await member.switchOver(from: leader)
+        } catch {
+            // An operation that has replaced the claim might have changed the leader.
+            try await claim?.require()
+            throw error
+        }
         host.printLine("switched over to another member")
     }
 }
