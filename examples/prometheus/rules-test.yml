@@ -19,6 +19,7 @@ tests:
   - {series: 'patroni_sealed_failover_possible{scope="shop",name="pg1"}', values: 1x90}
   - {series: 'patroni_postgres_streaming{scope="shop",name="pg1"}', values: 0x90}
   - {series: 'patroni_postgres_streaming{scope="shop",name="pg2"}', values: 1x90}
+  - {series: 'patroni_postgres_running{scope="shop",name="pg1"}', values: 1x90}
   - {series: 'patroni_postgres_running{scope="shop",name="pg2"}', values: 1x90}
   - {series: 'patroni_postgres_timeline{scope="shop",name="pg1"}', values: 7x90}
   - {series: 'patroni_xlog_location{scope="shop",name="pg1"}', values: 9000000000x90}
@@ -48,6 +49,7 @@ tests:
   input_series:
   - {series: 'patroni_primary{scope="shop",name="pg1"}', values: 0x90}
   - {series: 'patroni_standby_leader{scope="shop",name="pg1"}', values: 0x90}
+  - {series: 'patroni_postgres_running{scope="shop",name="pg1"}', values: 1x90}
   - {series: 'patroni_primary{scope="billing",name="r1"}', values: 1x60 _x30}
   - {series: 'patroni_standby_leader{scope="billing",name="r1"}', values: 0x60 _x30}
   - {series: 'patroni_primary{scope="crm",name="c1"}', values: 1x90}
@@ -74,11 +76,27 @@ tests:
     - exp_labels: {severity: critical, scope: shop}
       exp_annotations: {summary: 'shop has no primary, or its primary is unreachable'}
   - {eval_time: 3h, alertname: PatroniNoPrimary, exp_alerts: *no-primary}
+- name: a former primary whose PostgreSQL is stopped is not counted
+  interval: 1m
+  input_series:
+  - {series: 'patroni_primary{scope="shop",name="pg1"}', values: 1x30}
+  - {series: 'patroni_standby_leader{scope="shop",name="pg1"}', values: 0x30}
+  - {series: 'patroni_postgres_running{scope="shop",name="pg1"}', values: 0x30}
+  - {series: 'patroni_primary{scope="shop",name="pg2"}', values: 1x10 stale}
+  - {series: 'patroni_standby_leader{scope="shop",name="pg2"}', values: 0x10 stale}
+  - {series: 'patroni_postgres_running{scope="shop",name="pg2"}', values: 1x10 stale}
+  alert_rule_test:
+  - {eval_time: 9m, alertname: PatroniTwoPrimaries}
+  - {eval_time: 9m, alertname: PatroniNoPrimary}
+  - {eval_time: 13m, alertname: PatroniNoPrimary, exp_alerts: *no-primary}
 - name: two primaries, and a replica that has stopped
   interval: 1m
   input_series:
   - {series: 'patroni_primary{scope="shop",name="pg1"}', values: 1x30}
   - {series: 'patroni_primary{scope="shop",name="pg2"}', values: 1x30}
+  # The agent of pg2 cannot query its server.
+  - {series: 'patroni_postgres_running{scope="shop",name="pg2"}', values: 0x30}
+  - {series: 'patroni_postgres_state{scope="shop",name="pg2"}', values: -1+0x30}
   - {series: 'patroni_replica{scope="shop",name="pg3"}', values: 1x30}
   - {series: 'patroni_sync_standby{scope="shop",name="pg3"}', values: 0x30}
   - {series: 'patroni_quorum_standby{scope="shop",name="pg3"}', values: 0x30}

@@ -5,14 +5,15 @@ groups:
   rules:
   - alert: PatroniNoPrimary
     # The second term matches a cluster whose members have all become unreachable: for a day, or for an hour if its targets are removed.
-    expr: sum by (scope) (patroni_primary + patroni_standby_leader) == 0 or
+    expr: sum by (scope) ((patroni_primary + patroni_standby_leader) * patroni_postgres_running) == 0 or
       group by (scope) (last_over_time(patroni_primary[1h]) or last_over_time(patroni_primary[1d]) and on (job, instance) up == 0)
       unless group by (scope) (patroni_primary)
     for: 1m
     labels: {severity: critical}
     annotations: {summary: '{{ $labels.scope }} has no primary, or its primary is unreachable'}
   - alert: PatroniTwoPrimaries
-    expr: sum by (scope) (patroni_primary) > 1
+    # A former primary keeps its role while it is stopped. A server in an unknown state might be running.
+    expr: sum by (scope) (patroni_primary unless (patroni_postgres_running == 0 unless patroni_postgres_state == -1)) > 1
     for: 1m
     labels: {severity: critical}
     annotations: {summary: 'Split-brain: more than one member of {{ $labels.scope }} reports that it is the primary'}

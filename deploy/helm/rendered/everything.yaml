@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart c8e5204390617fcb
+# Rendered by scripts/render-charts from chart 709dc984226430db
 ---
 # Source: patroni/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1
@@ -44,13 +44,13 @@ spec:
   - name: patroni
     rules:
     - alert: PatroniNoPrimary
-      expr: sum by (scope) (patroni_primary{namespace="databases",scope="batman"} + patroni_standby_leader{namespace="databases",scope="batman"}) == 0 or
+      expr: sum by (scope) ((patroni_primary{namespace="databases",scope="batman"} + patroni_standby_leader{namespace="databases",scope="batman"}) * patroni_postgres_running{namespace="databases",scope="batman"}) == 0 or
         absent(patroni_primary{namespace="databases",scope="batman"})
       for: 1m
       labels: {severity: critical, scope: "batman"}
       annotations: {summary: 'batman has no primary, or its primary is unreachable'}
     - alert: PatroniTwoPrimaries
-      expr: sum by (scope) (patroni_primary{namespace="databases",scope="batman"}) > 1
+      expr: sum by (scope) (patroni_primary{namespace="databases",scope="batman"} unless (patroni_postgres_running{namespace="databases",scope="batman"} == 0 unless patroni_postgres_state{namespace="databases",scope="batman"} == -1)) > 1
       for: 1m
       labels: {severity: critical, scope: "batman"}
       annotations: {summary: 'Split-brain: more than one member of batman reports that it is the primary'}

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart c8e5204390617fcb
+# Rendered by scripts/render-charts from chart 709dc984226430db
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart c8e5204390617fcb
+# Rendered by scripts/render-charts from chart 709dc984226430db
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -111,13 +111,13 @@ spec:
   - name: patroni
     rules:
     - alert: PatroniNoPrimary
-      expr: sum by (scope) (patroni_primary{namespace="databases",scope="demo"} + patroni_standby_leader{namespace="databases",scope="demo"}) == 0 or
+      expr: sum by (scope) ((patroni_primary{namespace="databases",scope="demo"} + patroni_standby_leader{namespace="databases",scope="demo"}) * patroni_postgres_running{namespace="databases",scope="demo"}) == 0 or
         absent(patroni_primary{namespace="databases",scope="demo"})
       for: 1m
       labels: {severity: critical, scope: "demo"}
       annotations: {summary: 'demo has no primary, or its primary is unreachable'}
     - alert: PatroniTwoPrimaries
-      expr: sum by (scope) (patroni_primary{namespace="databases",scope="demo"}) > 1
+      expr: sum by (scope) (patroni_primary{namespace="databases",scope="demo"} unless (patroni_postgres_running{namespace="databases",scope="demo"} == 0 unless patroni_postgres_state{namespace="databases",scope="demo"} == -1)) > 1
       for: 1m
       labels: {severity: critical, scope: "demo"}
       annotations: {summary: 'Split-brain: more than one member of demo reports that it is the primary'}

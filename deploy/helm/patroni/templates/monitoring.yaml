@@ -47,13 +47,13 @@ spec:
   - name: patroni
     rules:
     - alert: PatroniNoPrimary
-      expr: sum by (scope) (patroni_primary{{ $ours }} + patroni_standby_leader{{ $ours }}) == 0 or
+      expr: sum by (scope) ((patroni_primary{{ $ours }} + patroni_standby_leader{{ $ours }}) * patroni_postgres_running{{ $ours }}) == 0 or
         absent(patroni_primary{{ $ours }})
       for: 1m
       labels: {severity: critical, scope: {{ $scope | quote }}}
       annotations: {summary: '{{ $scope }} has no primary, or its primary is unreachable'}
     - alert: PatroniTwoPrimaries
-      expr: sum by (scope) (patroni_primary{{ $ours }}) > 1
+      expr: sum by (scope) (patroni_primary{{ $ours }} unless (patroni_postgres_running{{ $ours }} == 0 unless patroni_postgres_state{{ $ours }} == -1)) > 1
       for: 1m
       labels: {severity: critical, scope: {{ $scope | quote }}}
       annotations: {summary: 'Split-brain: more than one member of {{ $scope }} reports that it is the primary'}
