@@ -1,6 +1,8 @@
 // Situations in which a member leads: writes work, wait or are refused.
 
 import Glibc
+import PatroniSupport
+import TestSupport
 
 extension RealSituation {
     private static let strict = #""synchronous_mode": true, "synchronous_mode_strict": true"#
@@ -119,8 +121,11 @@ extension RealSituation {
             "Leader failures", "The leader cannot reach the DCS, and its lock is about to expire",
             views: [.top, .why, .page]
         ) { stage in
-            try await stage.change(#"{"ttl": 60}"#)
+            try stage.keepLeaderLock()
             try await stage.cutOff(stage.leader)
+            try await eventually("pg1 is demoted", within: .seconds(90)) {
+                try await stage.leader.report()["role"]?.string == "replica" ? true : nil
+            }
         },
         RealSituation(
             "Leader failures", "The new leader holds the lock and is being promoted",

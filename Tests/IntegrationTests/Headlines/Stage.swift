@@ -171,6 +171,13 @@ final class Stage: Sendable {
         for member in members { try await relays[member.name]?.close() }
     }
 
+    /// Renews the lease of the leader lock until the situation ends, so that no failover happens during the checks.
+    func keepLeaderLock() throws {
+        let etcdctl = "env ETCDCTL_API=3 etcdctl --endpoints=127.0.0.1:\(try #require(options.etcd).port)"
+        let lease = #"\#(etcdctl) get -w fields /service/shop/leader | awk '/^"Lease"/ { print $3 }'"#
+        try begin("exec \(etcdctl) lease keep-alive $(printf %x $(\(lease)))", on: leader)
+    }
+
     /// Changes the cluster's settings, and waits until all members know of it.
     func change(_ settings: String) async throws {
         let answer = try await leader.rest("PATCH", "/config", settings)
