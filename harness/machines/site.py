@@ -17,8 +17,8 @@ PROJECT = Path(__file__).resolve().parents[2]
 ENVIRONMENT = ['env', '-i', 'PATH=/usr/sbin:/usr/bin:/sbin:/bin', 'LANG=C.UTF-8', 'DEBIAN_FRONTEND=noninteractive']
 # Programs that optional features require. The packages' own services stay disabled.
 TOOLS = 'pgbackrest iproute2 iputils-arping haproxy'
-# Packages that a page of the manual installs. They are only downloaded.
-DOWNLOADS = 'pgbouncer python3 cron prometheus curl'
+# Packages that a page of the manual installs, or that the result of `make package` requires. They are only downloaded.
+DOWNLOADS = 'pgbouncer python3 cron prometheus curl libyaml-0-2'
 
 # The kernel's settings and clock stay out of the machine's reach.
 BOOT = r'''
