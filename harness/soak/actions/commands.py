@@ -60,7 +60,12 @@ def restart(context: Context) -> None:
 
 @action(OPERATOR, is_portable=False)
 def rolling_restart(context: Context) -> None:
-    result = context.control('restart', SCOPE, '--rolling', '--timeout', 60, '--force')
+    command = 'restart', SCOPE, '--rolling', '--timeout', 60, '--force'
+    result = context.control(*command)
+    # The manual specifies that a configuration change stops the command, and that a repetition continues it.
+    for _ in range(context.planned.count('edit-config')):
+        if context.episode_includes('edit-config') and 'the PostgreSQL settings have changed' in result.output:
+            result = context.control(*command)
     # In strict mode, a pair cannot restart without blocking commits, so the manual specifies a refusal. A cascading or
     # nosync replica cannot confirm commits.
     possible = [node for node in context.cluster.nodes
