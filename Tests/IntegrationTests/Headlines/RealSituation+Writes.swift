@@ -119,7 +119,7 @@ extension RealSituation {
         },
         RealSituation(
             "Leader failures", "The leader cannot reach the DCS, and its lock is about to expire",
-            views: [.top, .why, .page]
+            ["in 21 s at the latest.": "…"], views: [.top, .why, .page]
         ) { stage in
             try stage.keepLeaderLock()
             try await stage.cutOff(stage.leader)
