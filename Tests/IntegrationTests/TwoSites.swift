@@ -52,6 +52,36 @@ extension IntegrationTests {
             }
         }
 
+        @Test func `a former replica detects that both sites have used one timeline ID during a drill`() async throws {
+            var options = ClusterOptions()
+            options.dynamic.append("slots: {robin: {type: physical}}")
+            try await TestCluster.with(.etcd3, members: [try await Lab.shared.value.ours], options: options) { first in
+                let source = try await first.waitForLeader()
+                try await first.write("CREATE TABLE rows (id serial, t text)")
+                try await Self.write("before", to: first)
+                try await Self.standbySite(of: source.postgresPort).run { second in
+                    try await Self.comesUp(second, source)
+                    let leader = try await Self.standbyLeader(of: second)
+                    let replica = try #require(second.members.first { $0 !== leader })
+                    // After the demotion, both promotions happen at the same LSN, and write identical history files.
+                    try #require(try await source.control("demote-cluster --force --restore-command false").succeeded)
+                    try #require(try await leader.control("promote-cluster --force").succeeded)
+                    try await Self.write("drill", to: second)
+                    try await Self.arrives("drill", at: second)
+                    try #require(try await source.control("promote-cluster --force").succeeded)
+                    try await first.write("INSERT INTO rows (t) SELECT 'source' FROM generate_series(1, 20000)")
+
+                    let demotion = #"{"standby_cluster": {"host": "127.0.0.1", "port": \#(source.postgresPort)}}"#
+                    try #require(try await leader.rest("PATCH", "/config", demotion).status == 200)
+                    try await eventually("the conflict is reported", within: .seconds(60)) {
+                        try await replica.rest("GET", "/why").body.contains("the WAL differs")
+                    }
+                    try #require(try await replica.control("reinit robin \(replica.name) --force").succeeded)
+                    try await Self.follows(replica, from: source)
+                }
+            }
+        }
+
         @Test
         func `the second site survives its leader, then they change places and miss nothing`() async throws {
             var options = ClusterOptions()

@@ -50,6 +50,8 @@ extension RuleState {
         }
     }
     static let silent = Observation.standbyLeader.server(.standby(streaming: false))
+    static let afterDrill = Observation.standbyLeader.server(.standby(timeline: 2, streaming: false))
+        .cluster { $0.history = RaceBasisTests.history(1) }
 
     static let restoredInDrill: @Sendable (inout Cluster) -> Void = { cluster in
         let request = RestoreRequest(to: .time(ScheduledTime(.noon, utcOffsetSeconds: 0)))
@@ -127,6 +129,18 @@ extension RuleState {
         Row(
             "it follows the remote from then on", .standbyLeader, memory: leads, world: { $0.upstream = .needsReload },
             fires: "standby-leader/change-upstream", then: .begins(.follow(.remote, restart: false))),
+        Row(
+            "after a drill, it compares timelines first", afterDrill, memory: leads,
+            world: { $0.upstream = .needsReload },
+            fires: "standby-leader/compare-first", then: .begins(.checkDivergence(from: .remote))),
+        Row(
+            "a conflicting timeline is not overwritten", afterDrill, memory: led(.needsReinit("same ID")),
+            world: { $0.upstream = .needsReload }, fires: "standby-leader/needs-copy",
+            then: .settles(.needsReinit("same ID"))),
+        Row(
+            "a source that cannot be compared is followed", afterDrill, memory: led(.comparisonFailed("in recovery")),
+            world: { $0.upstream = .needsReload }, fires: "standby-leader/change-upstream",
+            then: .begins(.follow(.remote, restart: false))),
         Row(
             "if need be with a restart", .standbyLeader, memory: leads, world: { $0.upstream = .needsRestart },
             fires: "standby-leader/change-upstream", then: .begins(.follow(.remote, restart: true))),
