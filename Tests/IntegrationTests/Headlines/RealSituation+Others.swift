@@ -145,6 +145,8 @@ extension RealSituation {
             for member in [stage.pg2, stage.pg3] { try await member.killNode() }
         },
         RealSituation("Replica problems", "A replica is taking a base backup") { stage in
+            // At the configured rate, the base backup then lasts as long as the checks.
+            try await stage.fill(megabytes: 50)
             let answer = try await stage.pg2.control("reinit shop pg3 --force")
             guard answer.succeeded else { throw CommandFailed(result: answer) }
         },
