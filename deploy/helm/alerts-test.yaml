@@ -8,6 +8,7 @@ tests:
   - {series: 'patroni_primary{namespace="databases",scope="demo",name="demo-0"}', values: 1x90}
   - {series: 'patroni_primary{namespace="databases",scope="demo",name="demo-1"}', values: 0x90}
   - {series: 'patroni_standby_leader{namespace="databases",scope="demo",name="demo-0"}', values: 0x90}
+  - {series: 'patroni_postgres_running{namespace="databases",scope="demo",name="demo-0"}', values: 1x90}
   - {series: 'patroni_replica{namespace="databases",scope="demo",name="demo-0"}', values: 0x90}
   - {series: 'patroni_replica{namespace="databases",scope="demo",name="demo-1"}', values: 1x90}
   - {series: 'patroni_sync_standby{namespace="databases",scope="demo",name="demo-1"}', values: 0x90}

@@ -54,6 +54,7 @@ tests:
   - {series: 'patroni_standby_leader{scope="billing",name="r1"}', values: 0x60 _x30}
   - {series: 'patroni_primary{scope="crm",name="c1"}', values: 1x90}
   - {series: 'patroni_standby_leader{scope="crm",name="c1"}', values: 0x90}
+  - {series: 'patroni_postgres_running{scope="crm",name="c1"}', values: 1x90}
   alert_rule_test:
   - eval_time: 80m
     alertname: PatroniNoPrimary
