@@ -76,6 +76,11 @@ extension IntegrationTests {
                     try await eventually("the conflict is reported", within: .seconds(60)) {
                         try await replica.rest("GET", "/why").body.contains("the WAL differs")
                     }
+                    try await replica.killNode()
+                    try replica.start()
+                    try await eventually("the conflict is reported after a reboot", within: .seconds(90)) {
+                        try await replica.rest("GET", "/why").body.contains("the WAL differs")
+                    }
                     try #require(try await replica.control("reinit robin \(replica.name) --force").succeeded)
                     try await Self.follows(replica, from: source)
                 }

@@ -382,7 +382,11 @@ extension RuleState {
         mayHavePromotionRequestFromPreviousAgent = mayHavePromotionRequestFromPreviousAgent ?? true
     }
     /// Records the role that this member has reported to the callbacks and the DCS.
-    package mutating func recordRole(_ role: MemberRole) { self.role = role }
+    package mutating func recordRole(_ role: MemberRole) {
+        // The last comparison might have been with this cluster's own primary.
+        if role == .standbyLeader, divergence == .none { divergence = .unchecked }
+        self.role = role
+    }
     mutating func recordSwitchoverRequest(at now: Moment) { leadingInDisruptedPodSince = now }
     /// Marks the bootstrap as over, whether or not it succeeded.
     package mutating func endBootstrap() { bootstrap = .inactive }

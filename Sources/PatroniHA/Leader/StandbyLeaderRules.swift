@@ -65,18 +65,7 @@ enum StandbyLeaderRules {
                 situation.facts.upstream == nil
                     ? .fetch(.upstreamSettingsCheck(FollowerRules.desiredUpstream(situation))) : nil
             },
-            Rule(
-                "compare-first",
-                """
-                If this cluster has created the standby leader's timeline, as in a drill, the agent compares timelines \
-                before it follows the remote primary. That server might have used the same timeline ID, and streaming \
-                would overwrite the WAL that shows the conflict.
-                """
-            ) { situation in
-                mightOverwriteOwnTimeline(situation) && RejoinLeaderRules.needsTimelineComparison(situation)
-                    ? .act(.startJob(.checkDivergence(from: .remote)), because: .comparingTimelines(with: .remote))
-                    : nil
-            },
+            UpstreamTimelineCheck.compareFirst,
             Rule(
                 "change-upstream",
                 """
@@ -85,12 +74,10 @@ enum StandbyLeaderRules {
                 """
             ) {
                 situation in
-                if case .needsReinit = situation.ruleState.divergence, mightOverwriteOwnTimeline(situation) {
-                    return nil
-                }
                 let target = FollowerRules.desiredUpstream(situation)
                 guard let state = situation.facts.upstream, state != .upToDate,
                     !FollowerRules.wasUpstreamRecentlyChanged(situation),
+                    !UpstreamTimelineCheck.blocksUpstreamChange(situation),
                     !situation.isPaused || state != .needsRestart
                 else { return nil }
                 return .act(
@@ -131,14 +118,6 @@ enum StandbyLeaderRules {
                     situation in .endCycle(steadyStateReason(situation))
                 },
             ])
-
-    /// Whether the upstream is about to change to the remote primary, on the timeline of this cluster's last promotion.
-    private static func mightOverwriteOwnTimeline(_ situation: Situation) -> Bool {
-        guard let state = situation.facts.upstream, state != .upToDate, let own = situation.runningServer?.timeline
-        else { return false }
-        return own > Timeline(1) && own == situation.cluster?.timeline && !situation.isPaused
-            && FollowerRules.shouldStream(situation)
-    }
 
     private static func steadyStateReason(_ situation: Situation) -> Reason {
         if situation.hasPerformed(.announceRole(.standbyLeader)) { return .becameStandbyLeaderWhileHoldingLock }

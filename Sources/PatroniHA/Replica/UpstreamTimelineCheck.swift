@@ -25,23 +25,7 @@ enum UpstreamTimelineCheck {
             }
             return .endCycle(.waitingForLeaderToPromote(leader), again: .seconds(1))
         },
-        Rule(
-            "compare-first",
-            """
-            If this replica's timeline might conflict with the leader's, the agent compares the timelines before it \
-            changes the upstream server. Two different timelines can have the same ID, and streaming the leader's \
-            would then overwrite local WAL.
-            """
-        ) { situation in
-            guard isNeeded(situation), let leader = situation.leader,
-                RejoinLeaderRules.isLeaderRunningAsPrimary(situation),
-                RejoinLeaderRules.needsTimelineComparison(situation)
-            else {
-                return nil
-            }
-            return .act(
-                .startJob(.checkDivergence(from: .member(leader))), because: .comparingTimelines(with: .member(leader)))
-        },
+        compareFirst,
         Rule(
             "not-compared",
             """
@@ -56,12 +40,31 @@ enum UpstreamTimelineCheck {
         },
     ]
 
+    /// The only rule that also applies to a standby leader. Its source can be a standby, with which no comparison
+    /// succeeds, so it must not wait for one.
+    static let compareFirst = Rule(
+        "compare-first",
+        """
+        If this member's timeline might conflict with the primary's, the agent compares the timelines before it \
+        changes the upstream server. Two different timelines can have the same ID, and streaming the primary's \
+        would then overwrite local WAL.
+        """
+    ) { situation in
+        guard isNeeded(situation), let leader = situation.leader,
+            RejoinLeaderRules.isLeaderRunningAsPrimary(situation), RejoinLeaderRules.needsTimelineComparison(situation)
+        else { return nil }
+        let source: HistorySource = situation.isStandbyCluster ? .remote : .member(leader)
+        return .act(.startJob(.checkDivergence(from: source)), because: .comparingTimelines(with: source))
+    }
+
     /// Whether the upstream must stay unchanged until the data is rewound or reinitialized, so that diverged WAL is not
     /// overwritten.
     static func blocksUpstreamChange(_ situation: Situation) -> Bool {
         guard isNeeded(situation) else { return false }
         return switch situation.ruleState.divergence {
-        case .diverged, .rewindFailed, .needsReinit: true
+        case .needsReinit: true
+        // A standby leader reports the source's refusal to stream as the cause.
+        case .diverged, .rewindFailed: !situation.isStandbyCluster
         case .unchecked, .none, .comparisonFailed: false
         }
     }
@@ -69,11 +72,16 @@ enum UpstreamTimelineCheck {
     /// Whether the replica's timeline must be compared with the leader's before the upstream is changed. Timeline 1 is
     /// never compared, because no promotion created it.
     private static func isNeeded(_ situation: Situation) -> Bool {
-        guard !situation.isStandbyCluster, let state = situation.facts.upstream, state != .upToDate,
+        guard let state = situation.facts.upstream, state != .upToDate,
             let own = situation.runningServer?.timeline, own > Timeline(1),
-            FollowerRules.desiredUpstream(situation) != .nobody,
-            let leader = situation.cluster?.leaderMember
+            FollowerRules.desiredUpstream(situation) != .nobody
         else { return false }
+        if situation.isStandbyCluster {
+            // The source has its own DCS, so it might have reused the ID of this cluster's last promotion.
+            return situation.holdsLeaderLock && own == situation.cluster?.timeline
+                && FollowerRules.shouldStream(situation)
+        }
+        guard let leader = situation.cluster?.leaderMember else { return false }
         guard let theirs = leader.timeline, !situation.hasConflictingTimeline else { return true }
         return own > theirs || own == theirs && leader.role == .primary
             || !wasTimelineStreamedFromItsCreator(own, situation)

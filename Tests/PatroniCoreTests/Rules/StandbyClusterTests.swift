@@ -134,6 +134,18 @@ extension RuleState {
             world: { $0.upstream = .needsReload },
             fires: "standby-leader/compare-first", then: .begins(.checkDivergence(from: .remote))),
         Row(
+            "also in maintenance mode", afterDrill.paused, memory: leads, world: { $0.upstream = .needsReload },
+            fires: "standby-leader/compare-first", then: .begins(.checkDivergence(from: .remote))),
+        Row(
+            "a comparison with the drill's primary does not apply to the source", afterDrill,
+            memory: {
+                $0.recordJobEnd(
+                    .checkDivergence(from: .member("beta")), .divergenceChecked(.none), at: .start,
+                    settings: Observation.standby.settings)
+                $0.recordRole(.standbyLeader)
+            }, world: { $0.upstream = .needsReload }, fires: "standby-leader/compare-first",
+            then: .begins(.checkDivergence(from: .remote))),
+        Row(
             "a conflicting timeline is not overwritten", afterDrill, memory: led(.needsReinit("same ID")),
             world: { $0.upstream = .needsReload }, fires: "standby-leader/needs-copy",
             then: .settles(.needsReinit("same ID"))),
