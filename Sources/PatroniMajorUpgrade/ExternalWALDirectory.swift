@@ -2,6 +2,7 @@
 
 import Glibc
 import PatroniClusterModel
+import PatroniConfiguration
 import PatroniPlatform
 import PatroniPostgres
 import SystemPackage
@@ -25,7 +26,7 @@ package struct ExternalWALDirectory: Sendable {
         try Self.copy(from: directory, to: savedWALDirectory) { name in
             guard let checkpoint, name.utf8.count == 24, let high = UInt64(name.dropFirst(8).prefix(8), radix: 16),
                 let low = UInt64(name.suffix(8), radix: 16)
-            else { return true }
+            else { return name != AgentFile.walReserve.name }
             let (segment, first) = (high * (0x1_0000_0000 / segmentSize) + low, checkpoint.rawValue / segmentSize)
             // Also keep the two segments after the checkpoint. pg_upgrade has started and stopped the old server again,
             // and that shutdown can switch to another segment.

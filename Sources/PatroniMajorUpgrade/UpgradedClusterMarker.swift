@@ -64,6 +64,7 @@ struct UpgradedClusterMarker: Sendable, Hashable {
             if let walDirectory {
                 try ExternalWALDirectory(layout).replaceOldWALWithNew(in: walDirectory, oldDataDirectory: old)
             }
+            try? FileTree.remove(AgentFile.walReserve.path(in: old))
             if current != binDirectory {
                 try BinDirectoryOverride.write(binDirectory, insteadOf: current, for: layout.configuredDataDirectory)
             }

@@ -156,6 +156,24 @@ import Testing
         }
     }
 
+    @Test(arguments: [false, true]) func `the WAL reserve is neither copied nor kept`(isWALExternal: Bool) throws {
+        try withDirectories { root in
+            let (data, reserve) = (root.appending("data"), "pg_wal/pgsql_tmp.reserve")
+            if !isWALExternal {
+                try DurableFile.remove(data.appending("pg_wal"))
+                try DurableFile.move(root.appending("wal"), to: data.appending("pg_wal"))
+            }
+            try AtomicFile.write(data.appending(reserve), "")
+            var staged = try stage("data.restore-data", in: root)
+            let workspace = UpgradeLayout(restoring: data).workspace.path
+            for name in try FileReading.entryNames(in: workspace) {
+                #expect(!FileReading.exists(workspace.appending("\(name)/pgsql_tmp.reserve")))
+            }
+            let previous = try staged.swap(with: data, keepingAs: "data-timeline-1")
+            #expect(try contents(of: previous) == ["live"] && !FileReading.exists(previous.appending(reserve)))
+        }
+    }
+
     @Test func `an undo swaps the previous data back, and keeps the restored data`() throws {
         try withDirectories { root in
             let data = root.appending("data")

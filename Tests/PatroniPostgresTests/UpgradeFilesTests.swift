@@ -116,6 +116,16 @@ import Testing
         }
     }
 
+    @Test func `the old data directory does not keep the WAL reserve`() async throws {
+        try await with { root, layout in
+            try write(["pg_wal/pgsql_tmp.reserve": "", "pg_wal/00000002.history": ""], in: layout.dataDirectory)
+            let marker = try converted(root, wal: nil)
+            try marker.write(in: layout)
+            let old = try marker.swapIntoPlace(in: layout, binaries: "/usr/15/bin")
+            #expect(try FileReading.entryNames(in: old.appending("pg_wal")) == ["00000002.history"])
+        }
+    }
+
     @Test(arguments: 0...4) func `interrupted after any step, the exchange can be repeated`(_ steps: Int) async throws {
         try await with { root, layout in
             let (old, new) = ("000000010000000000000003", "000000020000000000000005")

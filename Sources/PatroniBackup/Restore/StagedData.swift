@@ -114,6 +114,7 @@ struct StagedData: Sendable, Hashable, Codable {
                 try ExternalWALDirectory(layout)
                     .replaceOldWALWithNew(in: FilePath(walDirectory), oldDataDirectory: previous)
             }
+            try? FileTree.remove(AgentFile.walReserve.path(in: previous))
             try DurableFile.remove(OwnershipMarker(of: staged).path)
             try DurableFile.move(staged, to: live)
         }
