@@ -26,6 +26,8 @@ struct MaintenanceDaemon {
     /// The most recent error of each failing job. The entry is removed when the job succeeds.
     private var lastErrorByJob: [Job: ClusterProblem] = [:]
     private var loggedProblems: [ClusterProblem] = []
+    /// The last list that could be read from etcd.
+    private var departedNodes: [String] = []
     private var etcdPID: Int32?
 
     init(_ host: Host, _ node: NodeRecord, rotation: RotationMonitor) {
@@ -131,7 +133,7 @@ struct MaintenanceDaemon {
         var statuses = [node.name: NodeStatus(certificates)]
         if let keys {
             statuses = await NodeStatus(certificates).publishAndFetchAll(as: node.name, among: etcdStatus, using: keys)
-            report.departedNodes = (try? await admin.departedNodeNames(etcdURL: keys.etcdURL)) ?? []
+            departedNodes = (try? await admin.departedNodeNames(etcdURL: keys.etcdURL)) ?? departedNodes
         }
         let health = EtcdHealth(
             clusterStatus: etcdStatus, localAddress: node.address,
@@ -185,6 +187,7 @@ struct MaintenanceDaemon {
 
     private mutating func publish(_ seen: EtcdReport) {
         var report = seen
+        report.departedNodes = departedNodes
         report.problems = rotationProblems + report.problems + lastErrorByJob.values.sorted { $0.message < $1.message }
         for problem in seen.problems where !loggedProblems.contains(problem) { log.warning("\(problem.text)") }
         loggedProblems = seen.problems

@@ -56,6 +56,18 @@ extension IntegrationTests {
                 let backup = try await survivor.control("backup")
                 try await Shell.check("rmdir \(repository)/archive/*/*-1/unreadable")
                 #expect(backup.succeeded, "\(backup)")
+
+                // The failed member is expected to return until it is declared as removed.
+                let (setUpAgain, checkRestore) = ("backup setup --force", "restore --check --to latest")
+                try await eventually("\(old.name) is reported as down", within: .seconds(60)) {
+                    try await new.control(checkRestore).output.contains("is down and was not checked")
+                }
+                #expect(try await !new.control(setUpAgain).succeeded)
+                try #require(try await new.control("edit-config --force -s removed_members=\(old.name)").succeeded)
+                for command in [setUpAgain, checkRestore] {
+                    let result = try await new.control(command)
+                    #expect(result.succeeded && !result.output.contains("is down"), "\(result)")
+                }
             }
         }
     }

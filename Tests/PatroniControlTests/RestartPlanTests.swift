@@ -83,6 +83,10 @@ import Testing
             "a member is absent, and the others are named", healthy.with { $0.cluster.status.retainedSlots = ["pg4"] },
             RestartSelection(names: ["pg1", "pg2", "pg3"]), steps: usual),
         Row(
+            "a member is listed in removed_members",
+            RestartCluster(["removed_members": "PG-4"]).with { $0.cluster.status.retainedSlots = ["pg_4"] },
+            steps: usual),
+        Row(
             "a member has left",
             healthy.with { $0.cluster.status.retainedSlots = ["pg_4"] }.reportingDeparture(of: "PG-4", by: "pg2"),
             steps: usual),

@@ -52,7 +52,7 @@ struct BackupSetupCommand: ControlCommand {
             throw .invalidUsage("--keep-days requires --repo: your own pgBackRest configuration defines the retention")
         }
         let leader = try view.leaderForBackup()
-        try Self.requireAllMembers(view)
+        try await Self.requireAllMembers(view, session)
         let storedID = view.cluster.configuration?.values[BackupSettings.ownerKey]?.string
             .flatMap { $0 == BackupSettings.unverifiedOwnerID ? nil : $0 }
         let proposal = StanzaProposal(section, ownerID: storedID ?? BackupSettings.makeOwnerID(), takesOver: takeOver)
@@ -110,13 +110,12 @@ struct BackupSetupCommand: ControlCommand {
     }
 
     /// A member that is down cannot be checked, but might become the primary later.
-    private static func requireAllMembers(_ view: ClusterView) throws(ControlError) {
-        let present = Set(view.cluster.members.map(\.name.slotName))
-        guard let absent = view.cluster.status.retainedSlots?.first(where: { !present.contains($0) }) else { return }
+    private static func requireAllMembers(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) {
+        guard let absent = await session.fetchAbsentMemberSlots(of: view.cluster).first else { return }
         throw .failed(
             """
             could not check member "\(absent)": it is missing from the DCS
-            HINT: Start the member. If it was removed, wait until its replication slot has expired (member_slots_ttl).
+            HINT: Start the member. If it will not return, add it to removed_members with "patronictl edit-config".
             """)
     }
 

@@ -34,7 +34,7 @@ extension ReplacementPrecheck {
         }
         let present = Set(cluster.members.map(\.name.slotName))
         let slots = view.settings.useSlots ? cluster.status.retainedSlots ?? [] : []
-        for name in slots where !present.contains(name) {
+        for name in await session.fetchAbsentMemberSlots(of: cluster) where slots.contains(name) {
             clusterReport.addFinding(
                 .notice,
                 "\(name) is down and was not checked. When it returns, it keeps a copy of its current data and is reinitialized",

@@ -128,12 +128,5 @@ struct RestartSurvey: Sendable {
         }
     }
 
-    /// The slots that the leader retains for members whose keys have disappeared from the DCS. The slots of nodes that
-    /// have left the cluster or were removed are excluded.
-    var absentMemberSlots: [String] {
-        let newestReport = members.compactMap(\.etcdReport).max { $0.at < $1.at }
-        let departed = (newestReport?.departedNodes ?? []).map { MemberName($0) }
-        let accountedFor = Set((members.map(\.name) + departed).map(\.slotName))
-        return (cluster.status.retainedSlots ?? []).filter { !accountedFor.contains($0) }
-    }
+    var absentMemberSlots: [String] { cluster.absentMemberSlots(reports: members.compactMap(\.etcdReport)) }
 }
