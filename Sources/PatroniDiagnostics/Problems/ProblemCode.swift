@@ -106,7 +106,8 @@ extension ProblemCode {
         case .commitsBlocked: Entry(.critical, "No synchronous standby confirms commits.", Self.availability)
         case .standbyClusterNotReceiving: Entry(.critical, "The standby leader receives no WAL.", Self.replication)
         case .operationBlocksWrites: Entry(.critical, "A restore or upgrade blocks writes.", "cluster-operations.md")
-        case .dcsUnreachable: Entry(.critical, "The leader cannot reach the DCS.", "runbooks/etcd-quorum.md")
+        case .dcsUnreachable:
+            Entry(.critical, "The leader or the reporting member cannot reach the DCS.", "runbooks/etcd-quorum.md")
         case .diskFull: Entry(.critical, "A volume has no space or no inodes left.", "runbooks/full-disk.md")
         case .clusterUnreachable: Entry(.unknown, "No agent was found, or none responds.", "troubleshooting.md")
         case .agentLoginRefused: Entry(.unknown, "The leader's agent cannot log in to PostgreSQL.", Self.startup)

@@ -41,7 +41,8 @@ struct RotationClient: Sendable {
                 throw NodeError("on \(node.name): \(message)", isPermanent: response.json?["permanent"] == true)
             }
             throw Self.unreachable(node, port: port, reason: "HTTP status \(response.status)")
-        case .failure(let error): throw Self.unreachable(node, port: port, reason: "\(error)")
+        case .failure(let error):
+            throw Self.unreachable(node, port: port, reason: "\(error)".replacing("\(url): ", with: ""))
         }
     }
 
