@@ -166,7 +166,7 @@ extension RealSituation {
             try await stage.fill(megabytes: 33)
         },
         RealSituation("Replica problems", "A replica has high replication lag") { stage in
-            try await stage.freezeReceiver(of: stage.pg3)
+            try await stage.throttleSender(to: stage.pg3)
             try await stage.fill(megabytes: 50)
         },
         RealSituation(

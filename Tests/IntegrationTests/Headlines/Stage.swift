@@ -47,7 +47,7 @@ final class Stage: Sendable {
         options.postgres = ["basebackup: [{max-rate: 3M}]", "pre_promote: \(folder)/programs/wait-to-promote"]
         (options.etcd, options.scope, options.firstNumber) = (etcd, "shop", 1)
         options.postgresPrograms = try await SlowPrograms.make(in: folder, lab: lab)
-        options.environment["LD_PRELOAD"] = try await HungDisk.library(in: folder)
+        options.environment["LD_PRELOAD"] = try await SlowIO.library(in: folder)
         if let source {
             options.dynamic.append("standby_cluster: {host: 127.0.0.1, port: \(source.postgresPort)}")
         }
@@ -122,7 +122,7 @@ final class Stage: Sendable {
         try await thaw(member)
         try await cluster.writeFiles(of: member, options)
         let script = """
-            cd \(member.folder) && rm -f slow hung
+            cd \(member.folder) && rm -f slow hung throttled.*
             chmod 700 data/global
             [ -e data/postgresql.base.conf ] && sed -i /shared_bufers/d data/postgresql.base.conf
             test -e data.away
@@ -218,6 +218,12 @@ final class Stage: Sendable {
     func freezeReceiver(of member: TestMember) async throws {
         guard let postmaster = await member.postmasterPID() else { throw Missing(what: "postmaster of \(member.name)") }
         try await Shell.check("kill -STOP $(pgrep -P \(postmaster) -f walreceiver)")
+    }
+
+    /// Limits the stream to a standby to 640 kB/s, as a slow network does.
+    func throttleSender(to member: TestMember) async throws {
+        let pid = try await leader.sql("SELECT pid FROM pg_stat_replication WHERE application_name = '\(member.name)'")
+        try await touch("throttled.\(pid)", leader)
     }
 
     func thaw(_ member: TestMember) async throws {

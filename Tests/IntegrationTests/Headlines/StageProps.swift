@@ -76,8 +76,9 @@ enum SlowPrograms {
     }
 }
 
-/// A library under which WAL does not reach the disk while there is a file `hung` beside the data directory.
-enum HungDisk {
+/// A preloaded library that is controlled by files beside the data directory. While `hung` exists, WAL does not reach the
+/// disk. While `throttled.PID` exists, each `send` of that process is delayed.
+enum SlowIO {
     private static let source = """
         #define _GNU_SOURCE
         #include <dlfcn.h>
@@ -90,6 +91,14 @@ enum HungDisk {
             ssize_t length = readlink(link, path, sizeof path - 1);
             path[length < 0 ? 0 : length] = 0;
             while (strstr(path, "/pg_wal/") && access("../hung", F_OK) == 0) usleep(20000);
+        }
+        ssize_t send(int fd, const void *data, size_t size, int flags) {
+            static ssize_t (*real)(int, const void *, size_t, int);
+            if (!real) real = dlsym(RTLD_NEXT, "send");
+            char path[64];
+            snprintf(path, sizeof path, "../throttled.%d", getpid());
+            if (access(path, F_OK) == 0) usleep(200000);
+            return real(fd, data, size, flags);
         }
         int fsync(int fd) {
             static int (*real)(int);
