@@ -49,6 +49,7 @@ struct Troubles: Sendable {
     /// The server is silent, as under SIGSTOP, and its look does not even keep its deadline.
     var looksHang = false
     var comparingTakes: Duration = .zero
+    var slotReconciliationTakes: Duration?
     /// A standby that receives nothing.
     var isCutOff = false
     var reachesOtherServers = true
@@ -79,6 +80,7 @@ actor ModelServer: AllServerCapabilities {
     private(set) var followsRemote = false
     private var checkpoint: ShutdownCheckpoint?
     private(set) var did: [String] = []
+    private(set) var slotReconciliationCount = 0
     private(set) var synchronousNames = SynchronousStandbyNamesSource.configuredByOperator
     /// When it last began and ceased to accept writes.
     private(set) var primarySince: Moment?
@@ -306,7 +308,10 @@ actor ModelServer: AllServerCapabilities {
     func setStandbyLeader(_ isStandbyLeader: Bool) async {}
     func setConfirmsDemotion(_ confirmsDemotion: Bool) async {}
     func apply(_ settings: PostgresSettings, cluster: ClusterSettings, force: Bool) async {}
-    func reconcileSlots(_ wanted: SlotRequirements, by deadline: Moment) async {}
+    func reconcileSlots(_ wanted: SlotRequirements, by deadline: Moment) async {
+        slotReconciliationCount += 1
+        if let duration = troubles.slotReconciliationTakes { await time.sleep(until: time.now + duration) }
+    }
     func history(of timeline: Timeline, by deadline: Moment) async -> TimelineHistory? { nil }
     func isServerRunning(onLeader leader: Member, by deadline: Moment) async -> Bool { troubles.reachesOtherServers }
     func isReachable(_ member: Member, by deadline: Moment) async -> Bool { troubles.reachesOtherServers }

@@ -47,7 +47,7 @@ struct CycleLayer {
             rateLimiter: state.rateLimiter, peers: ports.peers, time: ports.time, log: ports.logger)
         slotMaintenance = SlotMaintenance(
             config: state.config, postgres: state.postgres, jobs: state.jobs, lease: state.lease,
-            failsafe: state.failsafe, slots: ports.server.slots, time: ports.time)
+            failsafe: state.failsafe, wakeUp: state.wakeUp, slots: ports.server.slots, time: ports.time)
         notifications = NotificationService(
             config: state.config, cluster: state.cluster, lease: state.lease, flightRecord: state.flightRecord,
             notifier: ports.notifier, log: ports.logger)

@@ -8,24 +8,28 @@ import PatroniSupport
 
 final class SlotMaintenance {
     private var isReconciling = false
+    /// Whether a cycle has ended during the running reconciliation, whose requirements might therefore be outdated.
+    private var hasSkippedCycle = false
 
     private let config: ActiveConfiguration
     private let postgres: PostgresStateCache
     private let jobs: JobStatus
     private let lease: LeaseStatus
     private let failsafe: FailsafeMembership
+    private let wakeUp: WakeUpSignal
     private let slots: any SlotManaging
     private let time: any TimeSource
 
     init(
         config: ActiveConfiguration, postgres: PostgresStateCache, jobs: JobStatus, lease: LeaseStatus,
-        failsafe: FailsafeMembership, slots: any SlotManaging, time: any TimeSource
+        failsafe: FailsafeMembership, wakeUp: WakeUpSignal, slots: any SlotManaging, time: any TimeSource
     ) {
         self.config = config
         self.postgres = postgres
         self.jobs = jobs
         self.lease = lease
         self.failsafe = failsafe
+        self.wakeUp = wakeUp
         self.slots = slots
         self.time = time
     }
@@ -36,8 +40,10 @@ final class SlotMaintenance {
 
     func reconcile(isolation: isolated any Actor = #isolation) {
         guard let state = failsafe.clusterForSlots, postgres.status.running.map({ $0.loginRefusal == nil }) == true,
-            !settings.isPaused || lease.isValid, settings.useSlots, jobs.isIdle || jobs.isPromoting, !isReconciling
+            !settings.isPaused || lease.isValid, settings.useSlots, jobs.isIdle || jobs.isPromoting
         else { return }
+        hasSkippedCycle = isReconciling
+        if isReconciling { return }
         isReconciling = true
         let isLeader = state.leader?.name == me
         let desired = SlotRequirements(
@@ -47,6 +53,7 @@ final class SlotMaintenance {
             _ = isolation
             await slots.reconcileSlots(desired, by: now + .seconds(5))
             isReconciling = false
+            if hasSkippedCycle { wakeUp.wake(.jobFinished) }
         }
     }
 }
