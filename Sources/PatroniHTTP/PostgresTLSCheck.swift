@@ -26,7 +26,9 @@ package struct PostgresTLSCheck {
         }
         let newestAuthority = CertificateValidity(ofBundle: authorities)
         let finding: String
-        if let warning = chain.first.flatMap({ CertificateValidity($0).validityWarning(at: now) }) {
+        if let leaf = chain.first, let warning = CertificateValidity(leaf).validityWarning(at: now),
+            !Self.isGeneratedByCitus(leaf)
+        {
             finding = "TLS certificate of PostgreSQL on \(name), \"\(files.certificate)\", \(warning)"
         } else if let path = files.certificateAuthority, let warning = newestAuthority?.validityWarning(at: now) {
             finding = "CA certificate of PostgreSQL on \(name), \"\(path)\", \(warning)"
@@ -35,6 +37,11 @@ package struct PostgresTLSCheck {
         }
         return ClusterProblem(
             .serverCertificate, on: name, message: "The \(finding).", advice: "Renew it, and reload PostgreSQL.")
+    }
+
+    /// Citus creates a self-signed certificate that expires immediately. No client can verify it, so none depends on its dates.
+    private static func isGeneratedByCitus(_ certificate: NIOSSLCertificate) -> Bool {
+        (try? certificate.toDERBytes())?.contains("citus-auto-ssl".utf8) == true
     }
 
     /// Returns the CA certificates, if they can be parsed.
