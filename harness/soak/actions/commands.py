@@ -2,6 +2,7 @@
 
 import contextlib
 import re
+import shutil
 import signal
 import subprocess
 from collections.abc import Iterator
@@ -99,6 +100,8 @@ def reinit(context: Context) -> None:
     marker = node.data / f'pgsql_tmp.soak{context.random.randrange(1 << 30)}'
     with contextlib.suppress(OSError):
         marker.touch()
+        # The file remains if the command is refused, and pg_rewind fails on a file that it cannot overwrite.
+        shutil.chown(marker, 'postgres')
     # With --wait, Patroni's command waits indefinitely for a member that has failed.
     wait = ['--wait'] if not context.cluster.is_python and node.is_tested and context.random.random() < 0.7 else []
     output = context.control('reinit', SCOPE, node.name, '--force', *wait).output
