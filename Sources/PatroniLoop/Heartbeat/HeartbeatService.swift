@@ -22,6 +22,8 @@ final class HeartbeatService {
     private var verifiedUnreachableMembers: Set<MemberName> = []
     private var isRewritingSyncKey = false
     private var isWritingSuccessors = false
+    /// When this member last wrote `/sync` or `successors` successfully.
+    private var listWrittenAt: Moment?
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
@@ -164,6 +166,8 @@ final class HeartbeatService {
             updateSuccessors()
         case .sealed:
             await handleRefusal(by: member.name, sentAt: sent)
+            // Each write sends heartbeats, so a standby that cannot read the new version would cause continuous writes.
+            if let listWrittenAt, now < listWrittenAt + Heartbeat.noTakeoverPromiseDuration { break }
             rewriteSyncKey()
             updateSuccessors(force: true)
         case .refusedBecauseOfOtherLeader: return await handleRefusal(by: member.name, sentAt: sent)
@@ -242,6 +246,7 @@ final class HeartbeatService {
         _ list: TakeoverList, outcome: WriteOutcome, isolation: isolated any Actor = #isolation
     ) async {
         takeoverLists.recordWrite(list, outcome)
+        if outcome.isWritten { listWrittenAt = now }
         if list.key == .successors { fencing.refreshDeadlines(isSuspended: suspension.isPostgresSuspended) }
         if suspension.requiredSince != nil { await suspendOrResumeAsPromisesRequire() }
         if outcome.isWritten, isRunning, lease.allowsWrites, takeoverLists.allowsSealing { await sendHeartbeats() }

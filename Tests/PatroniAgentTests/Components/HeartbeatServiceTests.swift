@@ -12,16 +12,18 @@ import Testing
 
 @testable import PatroniLoop
 
-/// Members that respond to every heartbeat with a promise until they are disconnected, and respond to nothing else.
+/// Members that respond only to heartbeats, initially with a promise.
 private final class PromisingPeers: PeerClient {
-    private let isConnected = Mutex(true)
+    private let response = Mutex<HeartbeatResponse?>(.promisedNoTakeover(Heartbeat.noTakeoverPromiseDuration))
+    private let time = VirtualTime.current
 
-    func disconnect() { isConnected.withLock { $0 = false } }
+    func respond(with new: HeartbeatResponse?) { response.withLock { $0 = new } }
 
     func sendHeartbeat(of leader: MemberName, on version: KeyVersion?, to member: Member, by deadline: Moment) async
         -> HeartbeatResponse?
     {
-        isConnected.withLock { $0 } ? .promisedNoTakeover(Heartbeat.noTakeoverPromiseDuration) : nil
+        await time.sleep(until: time.now + .milliseconds(50))
+        return response.withLock { $0 }
     }
 
     func status(of members: [Member], by deadline: Moment) async -> [PeerStatus] { [] }
@@ -66,10 +68,9 @@ private final class PromisingPeers: PeerClient {
         await node.store.close()
     }
 
-    @Test func `a leader without its standby and the DCS is suspended until the DCS responds again`() async throws {
-        let rig = try await Rig()
+    /// Starts a leader that has the synchronous standby "beta".
+    private func startLeader(in rig: Rig, peers: PromisingPeers) async throws -> (RigNode, LoopComponents) {
         let node = try await rig.node("alpha", dcs: #", "synchronous_mode": true, "ttl": 300"#)
-        let peers = PromisingPeers()
         let loop = node.components(peers: peers)
         await node.server.place(.primary, control: .inProduction)
         for _ in 1...3 { _ = await loop.cycle.haCycle.run() }
@@ -81,13 +82,33 @@ private final class PromisingPeers: PeerClient {
         loop.state.cluster.recordRead(cluster, at: rig.time.wallTime)
         let sync = SyncState(leader: "alpha", standbys: ["beta"])
         #expect(await loop.leadership.syncReplication.writeSyncKey(sync, ifVersion: cluster.sync.version).isWritten)
-        node.store.line = .silent
         loop.leadership.heartbeats.startIfNeeded()
         try await rig.eventually("a heartbeat has carried /sync") {
             loop.state.takeoverLists.writeDeadlines.isEarlyTakeoverPossible
         }
+        return (node, loop)
+    }
 
-        peers.disconnect()
+    @Test func `a standby that stays sealed does not cause continuous writes to the DCS`() async throws {
+        let (rig, peers) = (try await Rig(), PromisingPeers())
+        let (node, loop) = try await startLeader(in: rig, peers: peers)
+        peers.respond(with: .sealed)
+        var versions: Set<KeyVersion?> = []
+        for _ in 0..<100 {
+            versions.insert(try await rig.cluster().sync.version)
+            await rig.time.sleep(until: rig.time.now + .milliseconds(100))
+        }
+        #expect((3...7).contains(versions.count))
+        #expect(!loop.leadership.suspension.isSuspensionRequiredOrInEffect)
+        loop.leadership.leaseKeeper.endLeaseWithoutReleasingLock()
+        await node.store.close()
+    }
+
+    @Test func `a leader without its standby and the DCS is suspended until the DCS responds again`() async throws {
+        let (rig, peers) = (try await Rig(), PromisingPeers())
+        let (node, loop) = try await startLeader(in: rig, peers: peers)
+        node.store.line = .silent
+        peers.respond(with: nil)
         try await rig.eventually("PostgreSQL is suspended") { loop.leadership.suspension.isPostgresSuspended }
         #expect(loop.state.lease.isValid)
         node.store.line = .healthy
@@ -95,5 +116,4 @@ private final class PromisingPeers: PeerClient {
         loop.leadership.leaseKeeper.endLeaseWithoutReleasingLock()
         await node.store.close()
     }
-
 }
