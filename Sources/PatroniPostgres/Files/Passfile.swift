@@ -46,7 +46,7 @@ enum Passfile {
     }
 
     /// Returns the path of the fallback passfile in the data directory. Its name begins with `pgsql_tmp`, so base
-    /// backups and pg_rewind do not copy the password.
+    /// backups do not copy the password. pg_rewind does, and the next write of the regular passfile removes that copy.
     static func fallbackPath(_ files: ServerFiles) -> FilePath { files.dataDirectory.appending("pgsql_tmp.pgpass") }
 
     private static func lines(_ text: String) -> Set<Substring> { Set(text.splitAtLineFeeds()) }
