@@ -148,7 +148,8 @@ extension RealSituation {
             // At the configured rate, the base backup then lasts as long as the checks.
             try await stage.fill(megabytes: 50)
             let answer = try await stage.pg2.control("reinit shop pg3 --force")
-            guard answer.succeeded else { throw CommandFailed(result: answer) }
+            // The command also exits with 0 if the member refuses.
+            guard answer.output.contains("Success") else { throw CommandFailed(result: answer) }
         },
         RealSituation("Replica problems", "A replica fails to start with an error", ["FATAL: \(typo)": typo + "…"]) {
             stage in
