@@ -114,6 +114,25 @@ import Testing
         }
     }
 
+    @Test func `a member backs off after pre_promote has failed, even if a cycle overlaps the release`() async throws {
+        let rig = try await Rig()
+        let (alpha, beta) = (try await rig.member("alpha"), try await rig.member("beta"))
+        await alpha.server.place(.primary, control: .inProduction)
+        beta.callbacks.beforePromotion { "exit code 1" }
+        beta.store.line = .delaysReleaseResponse
+        try await rig.running(alpha, beta) {
+            try await rig.settled(alpha, beta)
+            await alpha.server.trouble { $0.startFails = true }
+            await alpha.server.crash()
+            try await rig.eventually("beta releases the leader lock") { !beta.store.kindsAtRelease.isEmpty }
+            for _ in 0..<40 {
+                beta.agent.wakeLoop()
+                await rig.time.pause(for: .milliseconds(250))
+            }
+            #expect(beta.store.kindsAtRelease.count == 1)
+        }
+    }
+
     @Test func `the wait for a promotion is counted from the acquisition of the leader lock`() async throws {
         let rig = try await Rig()
         let (alpha, beta) = (try await rig.member("alpha"), try await rig.member("beta"))

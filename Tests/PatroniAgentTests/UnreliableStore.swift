@@ -10,6 +10,8 @@ import Synchronization
 enum Line: Sendable {
     case healthy
     case slow(Duration)
+    /// The leader lock is released immediately, but the response takes a second.
+    case delaysReleaseResponse
     /// Nothing gets through.
     case silent
     /// Requests for the leader key get through, their answers don't.
@@ -45,7 +47,7 @@ final class UnreliableStore: DCSClient {
         _ deadline: Moment, lost: Value, isLeader: Bool = false, _ work: () async -> Value
     ) async -> Value {
         switch line {
-        case .healthy: return await work()
+        case .healthy, .delaysReleaseResponse: return await work()
         case .slow(let delay):
             await time.sleep(until: time.now + delay)
             return await work()
@@ -97,7 +99,9 @@ final class UnreliableStore: DCSClient {
     func releaseLeader(position: LSN?, by deadline: Moment) async -> WriteOutcome {
         let kind = await server.kind
         released.withLock { $0.append(kind) }
-        return await write(deadline) { await store.releaseLeader(position: position, by: deadline) }
+        let outcome = await write(deadline) { await store.releaseLeader(position: position, by: deadline) }
+        if case .delaysReleaseResponse = line { await time.sleep(until: time.now + .seconds(1)) }
+        return outcome
     }
     func takeOver(_ sync: SyncState, ifVersion: KeyVersion, by deadline: Moment) async -> LeaderLockResponse {
         await through(deadline, lost: .unknown(noAnswer), isLeader: true) {

@@ -13,6 +13,7 @@ final class JobStatus {
     /// The running job, or a finished job whose outcome has not been passed to the rules yet.
     fileprivate(set) var current: RunningJob?
     fileprivate var cancellationToken = JobToken()
+    fileprivate var isOutcomeFinal = false
     /// The switchover or failover request for which ``Job/prepareHandover(_:)`` has succeeded.
     private(set) var preparedRequest: FailoverRequest?
 
@@ -36,6 +37,9 @@ final class JobStatus {
 
     /// Records that the job has passed its point of no return.
     func markIrreversible() { current?.isIrreversible = true }
+
+    /// Records that the job is only cleaning up, so that a cancellation from now on does not replace its outcome.
+    func markOutcomeFinal() { isOutcomeFinal = true }
 
     /// Sets the time until which the job is allowed to run PostgreSQL as a primary. Nil removes the limit.
     func allowPrimaryRole(until end: Moment?) { cancellationToken.allowRunningAsPrimary(until: end) }
@@ -99,7 +103,7 @@ final class JobRunner {
         startedJobCount += 1
         let (id, token, outcome) = (startedJobCount, JobToken(), PendingValue<JobOutcome>())
         jobs.current = RunningJob(job: job, since: now)
-        jobs.cancellationToken = token
+        (jobs.cancellationToken, jobs.isOutcomeFinal) = (token, false)
         board.publishSnapshot()
         leaseKeeper.record(.jobStarted(job))
         let task = Task {
@@ -109,7 +113,8 @@ final class JobRunner {
             }
             // Report a cancelled job as `cancelled` even if it failed, because that failure does not indicate a problem
             // with the server.
-            finish(id, with: token.isCancelled && result != .succeeded ? .cancelled : result, isolation: isolation)
+            let wasInterrupted = token.isCancelled && result != .succeeded && !jobs.isOutcomeFinal
+            finish(id, with: wasInterrupted ? .cancelled : result, isolation: isolation)
         }
         running = ActiveJob(id: id, job: job, task: task, outcome: outcome)
         return outcome

@@ -125,7 +125,11 @@ final class Promoter {
             return .serverStopped
         case .releaseLock:
             // A cancelled job must not release a lock that was acquired in a later race.
-            if !JobToken.current.isCancelled { await leaseKeeper.release(lastLSN: nil) }
+            if JobToken.current.isCancelled { return .lockReleased }
+            // A cycle that finds the lock released cancels this job. The failure must still start the backoff, because a
+            // server that was not stopped would win the next election immediately.
+            if jobs.current?.isIrreversible == false { jobs.markOutcomeFinal() }
+            await leaseKeeper.release(lastLSN: nil)
             return .lockReleased
         case .waitBeforeRetry(let duration):
             await time.sleep(until: now + duration)

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from lab.processes import send_signal
 from lab.wait import poll
 
+from ..cluster import SCOPE
 from ..host import Host
 from ..node import POSTGRES
 from .registry import FAULT, Context, Skipped, action
@@ -164,6 +165,30 @@ def lose_wal(context: Context) -> None:
 def fill_disk(context: Context) -> None:
     with context.affect(context.node).disk.full:
         context.wait()
+
+
+@action(FAULT, weight=0, runs_alone=True)
+def veto_promotion(context: Context) -> None:
+    """The primary's node fails while `pre_promote` fails on every member. Each must then stay out of the election for `ttl`."""
+    nodes, ttl = context.cluster.nodes, context.cluster.setup.ttl
+    attempts = {node: node.dir / f'vetoes-{context.span.episode}' for node in nodes}
+
+    def configure(is_vetoed: bool) -> None:
+        for node in nodes:
+            script = f'echo >> {attempts[node]}; false' if is_vetoed else 'true'
+            node.configuration['postgresql']['pre_promote'] = f'sh -c "{script}"'
+            node.write_configuration()
+            context.control('reload', SCOPE, node.name, '--force')
+
+    configure(is_vetoed=True)
+    with (primary := context.affect(context.cluster.primary or context.node)).kept_down, primary.isolated():
+        primary.kill()
+        poll(lambda: any(path.exists() for path in attempts.values()), 2 * ttl)
+        time.sleep(ttl / 2)
+        for node, path in attempts.items():
+            if path.exists() and (count := path.stat().st_size) > 1:
+                context.system.report('no-backoff', f'{node.name} ran pre_promote {count} times in {ttl / 2:.0f} s', node)
+        configure(is_vetoed=False)
 
 
 @action(FAULT, weight=0)
