@@ -144,7 +144,14 @@ extension RealSituation {
             try await stage.change(#"{"ttl": 120}"#)
             for member in [stage.pg2, stage.pg3] { try await member.killNode() }
         },
-        RealSituation("Replica problems", "A replica is taking a base backup") { stage in
+        RealSituation(
+            "Replica problems", "A replica is taking a base backup",
+            // The row applies only until the member publishes its progress.
+            [
+                "initialized. Wait for the base backup or bootstrap":
+                    "rebuilt: taking a base backup,…Wait for the rebuild"
+            ]
+        ) { stage in
             // At the configured rate, the base backup then lasts as long as the checks.
             try await stage.fill(megabytes: 50)
             let answer = try await stage.pg2.control("reinit shop pg3 --force")
