@@ -2,6 +2,8 @@
 
 import time
 
+from lab.wait import poll
+
 from .checkers.durability import stored_ids
 from .cluster import SCOPE
 from .history import LOCAL_ROWS, ROWS
@@ -13,6 +15,9 @@ def check_restore(system: System) -> None:
     cluster, history = system.cluster, system.history
     if not (primary := cluster.primary):
         return
+    # A restore is refused until the key of a member that was removed in the last episode has expired.
+    removed = [node.name for node in cluster.hosts if not node.is_member]
+    poll(lambda: not any(name in cluster.control(['list', SCOPE]).output.split() for name in removed), 2 * cluster.setup.ttl, 1)
     before = stored_ids(primary, (ROWS, LOCAL_ROWS))
     with primary.session(60) as session:
         ((target,),) = session.query('SELECT clock_timestamp()')
