@@ -13,16 +13,18 @@ import Testing
 /// Remembers what it was told last.
 final class HeardGuard: LeaseGuard {
     let promotionObstacle: String?
+    let hasFencer: Bool
     private let last = Mutex<Moment?>(nil)
 
-    init(promotionObstacle: String? = nil) { self.promotionObstacle = promotionObstacle }
+    init(promotionObstacle: String? = nil, hasFencer: Bool = false) {
+        (self.promotionObstacle, self.hasFencer) = (promotionObstacle, hasFencer)
+    }
 
     var limit: Moment? { last.withLock { $0 } }
     func allowWrites(until end: Moment?) { last.withLock { $0 = end } }
     func takeFencingEvent() -> FencingEvent? { nil }
     func setWatchdogDeadline(_ end: Moment?) {}
     func setSuspensionDeadline(_ moment: Moment?) {}
-    var hasFencer: Bool { false }
     var stepDownReason: String? { nil }
     var statusSummary: String? { nil }
     func apply(_ watchdog: WatchdogSettings, _ settings: ClusterSettings) {}

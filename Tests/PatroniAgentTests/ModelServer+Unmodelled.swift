@@ -15,10 +15,8 @@ extension ModelServer {
     func stopKeepingWALSenders(of members: [MemberName]) async throws(JobFailure) { try await stop(.fast, by: nil) }
     func terminateWALSenders(of members: [MemberName]) async {}
     func confirmClone(by deadline: Moment) async -> Bool { true }
-    func suspend() async {}
     func resume(before end: Moment?) async -> Bool { true }
     func stopWALReceiver(by deadline: Moment) async throws(JobFailure) { try await follow(.nobody, restart: false) }
-    func rewind(from remote: StandbyClusterSource) async -> RewindOutcome { .postponed("there is no remote cluster") }
     func checkLiveness(by deadline: Moment) async -> PrimaryLiveness { .noSignOfLife }
     func parameter(_ name: String, by deadline: Moment) async -> ParameterReading? { nil }
     func hasRunningProcesses() async -> Bool { false }

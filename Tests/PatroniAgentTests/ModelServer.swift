@@ -48,6 +48,7 @@ struct Troubles: Sendable {
     var promotionHangs = false
     /// The server is silent, as under SIGSTOP, and its look does not even keep its deadline.
     var looksHang = false
+    var suspensionTakes: Duration = .zero
     var comparingTakes: Duration = .zero
     var slotReconciliationTakes: Duration?
     /// A standby that receives nothing.
@@ -279,6 +280,11 @@ actor ModelServer: AllServerCapabilities {
         become(.primary)
     }
 
+    func suspend(onSignalled: @Sendable () async -> Void) async {
+        await onSignalled()
+        await time.sleep(until: time.now + troubles.suspensionTakes)
+    }
+
     func divergence(from leader: Member) async -> Divergence {
         did.append("compare")
         await time.sleep(until: time.now + troubles.comparingTakes)
@@ -298,6 +304,7 @@ actor ModelServer: AllServerCapabilities {
         did.append("clone from \(remote.hosts ?? "")")
         control = .inArchiveRecovery
     }
+    func rewind(from remote: StandbyClusterSource) async -> RewindOutcome { .rewound }
     func divergence(from remote: StandbyClusterSource) async -> Divergence { .none }
     func isArchiving(by deadline: Moment) async -> Bool { troubles.archives }
     func canArchiveSkippedTimelines(by deadline: Moment) async -> Bool { troubles.archives }

@@ -1,4 +1,4 @@
-// Resuming a server must include the processes that were blocked in the kernel while it was suspended.
+// Suspending and resuming a server must include the processes that are blocked in the kernel.
 
 import Glibc
 import PatroniClusterModel
@@ -12,7 +12,10 @@ import Testing
 @testable import PatroniPostgres
 
 @Suite(.fewAtATime) struct SuspendedProcessTests {
-    @Test func `a process that was in an uninterruptible wait keeps running after the resume`() async throws {
+    @Test(arguments: [false, true])
+    func `a process that was in an uninterruptible wait continues only after the resume`(waitEndsFirst: Bool)
+        async throws
+    {
         let member = try TestMember("alpha")
         try await withMembers(member) {
             // The script stands for a postmaster with one child. That child blocks as it would on a stalled disk, because
@@ -43,9 +46,16 @@ import Testing
             let postmaster = Postmaster(
                 dataDirectory: FilePath(member.directory), process: try #require(ProcessHandle(pid: parent)),
                 time: SystemClock())
-            await postmaster.suspend()
+            await postmaster.suspend {
+                guard waitEndsFirst else { return }
+                close(open(fifo, O_WRONLY))
+                await #expect(throws: Never.self) {
+                    try await eventually("the child to stop") { await !postmaster.hasUnsuspendedProcesses() }
+                }
+                #expect(!FileReading.exists(FilePath(done)))
+            }
             #expect(await postmaster.resume(before: nil))
-            close(open(fifo, O_WRONLY))
+            if !waitEndsFirst { close(open(fifo, O_WRONLY)) }
             try await eventually("the child to continue") { FileReading.exists(FilePath(done)) }
         }
     }

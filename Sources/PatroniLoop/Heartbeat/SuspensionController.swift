@@ -15,6 +15,8 @@ final class SuspensionController {
 
     private var state = SuspensionState()
     private var isSignalling = false
+    /// Whether the suspension in progress has signalled every process, and only waits for them to stop.
+    private var hasSignalledAll = false
     private var isAbortingPromotion = false
 
     private let config: ActiveConfiguration
@@ -56,7 +58,7 @@ final class SuspensionController {
     /// Whether PostgreSQL must be suspended or has not been resumed yet.
     var isSuspensionRequiredOrInEffect: Bool { state.isRequiredOrInEffect }
     /// Whether all PostgreSQL processes have received the signal to suspend.
-    var isPostgresSuspended: Bool { state.isRequiredAndSignalSent && !isSignalling }
+    var isPostgresSuspended: Bool { state.isRequiredAndSignalSent && (!isSignalling || hasSignalledAll) }
 
     /// Returns whether a status query that began at `start` might have failed because of the suspension.
     func wasSuspended(since start: Moment) -> Bool { state.wasSuspended(since: start) }
@@ -96,7 +98,7 @@ final class SuspensionController {
     }
 
     /// Resumes PostgreSQL, unless it is being demoted or the lease has expired.
-    func resume() async {
+    func resume(isolation: isolated any Actor = #isolation) async {
         if jobs.isDemoting || state.wasSuspendedByPreviousAgent && !lease.isValid { return }
         let start = state.end()
         if start != nil { fencing.refreshDeadlines(isSuspended: isPostgresSuspended) }
@@ -110,7 +112,7 @@ final class SuspensionController {
 
     /// Suspends PostgreSQL again if one of its processes has been resumed. Any program that runs as the same OS user
     /// can resume a process with SIGCONT.
-    func suspendAgainIfRunning() async {
+    func suspendAgainIfRunning(isolation: isolated any Actor = #isolation) async {
         let start = state.requiredSince
         guard state.beginVerificationIfDue(at: now), await postmaster.hasRunningProcesses(),
             state.requiredSince == start,
@@ -122,7 +124,7 @@ final class SuspensionController {
     }
 
     /// Starts PostgreSQL as a primary. A new postmaster would accept writes, so the start waits while a suspension is required.
-    func startPrimary(timeout: Duration) async throws(JobFailure) {
+    func startPrimary(timeout: Duration, isolation: isolated any Actor = #isolation) async throws(JobFailure) {
         while lease.isValid, !settings.isPaused, !JobToken.current.isCancelled, takeoverLists.requiresSuspension {
             if takeoverLists.writeDeadlines.forSuccessorsKey.isReplacedAsLeader(me) {
                 throw JobFailure("another member has taken over as leader")
@@ -164,13 +166,15 @@ final class SuspensionController {
 
     /// Sends the outstanding suspend or resume signals to PostgreSQL, one at a time. Each signal goes to every
     /// PostgreSQL process, so overlapping signals could leave some processes suspended.
-    private func sendPendingSignals() async {
+    private func sendPendingSignals(isolation: isolated any Actor = #isolation) async {
         guard !isSignalling else { return }
         isSignalling = true
         while let signal = state.pendingSignal {
             if signal == .suspend {
                 state.markSuspended()
-                await postmaster.suspend()
+                let onSignalled = bindToActor { self.allProcessesWereSignalled(isolation: isolation) }
+                await postmaster.suspend(onSignalled: onSignalled)
+                hasSignalledAll = false
             } else if await postmaster.resume(before: lease.current.jobDeadline.end) {
                 state.markResumed(at: now)
             } else {
@@ -180,5 +184,11 @@ final class SuspensionController {
         }
         isSignalling = false
         if state.isRequiredAndSignalSent { fencing.refreshDeadlines(isSuspended: true) }
+    }
+
+    /// Postpones the fencing at once, because it is due only shortly after the suspension.
+    private func allProcessesWereSignalled(isolation: isolated any Actor) {
+        hasSignalledAll = true
+        if isPostgresSuspended { fencing.refreshDeadlines(isSuspended: true) }
     }
 }

@@ -33,7 +33,9 @@ package protocol PostmasterControl: Sendable {
     ) async throws(JobFailure)
 
     /// Suspends all server processes, so that PostgreSQL neither accepts nor acknowledges anything.
-    func suspend() async
+    ///
+    /// `onSignalled` runs as soon as that holds. The call then waits for the processes to stop, which a slow disk can delay.
+    func suspend(onSignalled: @Sendable () async -> Void) async
     /// Resumes the suspended server and returns true. Returns false without resuming if `end` has passed, because this
     /// member might have lost the leader lock by then.
     func resume(before end: Moment?) async -> Bool

@@ -8,6 +8,8 @@ import PatroniSupport
 /// because any program of the same user can undo SIGSTOP. A process resumed that way cannot write WAL, so PostgreSQL
 /// crashes instead of committing.
 extension Postmaster {
+    private static let signalAttempts = 20
+
     /// Whether the server has been suspended, either by this agent process or by a previous one.
     var isSuspended: Bool { process.areFileWritesBlocked }
 
@@ -19,9 +21,27 @@ extension Postmaster {
         }
     }
 
-    /// Suspends every process with SIGSTOP. The postmaster is suspended first, so that it cannot start new processes.
-    package func suspend(time: any TimeSource = SystemClock()) async {
+    /// Sends SIGSTOP to every process. It does not wait for the children to stop, because a process with a pending
+    /// SIGSTOP cannot return from its system call.
+    private func sendStopSignals() async {
         _ = try? process.send(SIGSTOP)
+        let pid = pid
+        await offPool {
+            var isPostmasterRunning: Bool { ProcessTable.entry(pid).map { $0.isAlive && !$0.isSuspended } ?? false }
+            for _ in 0..<Self.signalAttempts {
+                // A postmaster that has not stopped yet might be creating a child that the scan would miss.
+                if isPostmasterRunning { usleep(500) }
+                let isComplete = !isPostmasterRunning
+                for child in ProcessTable.children(of: pid) { _ = try? ProcessHandle(pid: child.pid)?.send(SIGSTOP) }
+                if isComplete { break }
+            }
+        }
+    }
+
+    /// Suspends every process. `onSignalled` runs before the wait for the processes to stop.
+    package func suspend(time: any TimeSource = SystemClock(), onSignalled: @Sendable () async -> Void = {}) async {
+        await sendStopSignals()
+        await onSignalled()
         await signalChildren(SIGSTOP, before: nil, time)
         let process = process
         await offPool {
@@ -50,7 +70,7 @@ extension Postmaster {
     /// Signals the children repeatedly until all have changed state, because signal delivery is asynchronous.
     private func signalChildren(_ signal: Int32, before end: Moment?, _ time: any TimeSource) async {
         let pid = pid
-        for attempt in 0..<20 {
+        for attempt in 0..<Self.signalAttempts {
             let isComplete = await offPool { () -> Bool in
                 let children = ProcessTable.children(of: pid)
                 if signal == SIGCONT {

@@ -137,8 +137,8 @@ struct PostmasterController {
         version >= 190_000 ? "CHECKPOINT (FLUSH_UNLOGGED)" : "CHECKPOINT"
     }
 
-    func suspend() async {
-        await tracker.postmaster?.suspend(time: time)
+    func suspend(onSignalled: @Sendable () async -> Void) async {
+        await tracker.postmaster?.suspend(time: time, onSignalled: onSignalled)
         virtualIP?.setSuspended(true)
     }
 

@@ -109,7 +109,10 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
         try result.get()
     }
 
-    func suspend() async { if bug != .neverSuspendsPrimary { await inner.suspend() } }
+    func suspend(onSignalled: @Sendable () async -> Void) async {
+        if bug == .neverSuspendsPrimary { await onSignalled() } else { await inner.suspend(onSignalled: onSignalled) }
+    }
+
     func resume(before end: Moment?) async -> Bool { await inner.resume(before: end) }
 
     func stopWALReceiver(by deadline: Moment) async throws(JobFailure) {

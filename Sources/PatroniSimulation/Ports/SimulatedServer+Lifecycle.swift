@@ -169,10 +169,11 @@ extension SimulatedServer {
 
     /// Suspends the PostgreSQL processes twice, with a short delay in between. This models the real agent, which
     /// signals one process at a time, so a concurrent resume can interleave.
-    func suspend() async {
+    func suspend(onSignalled: @Sendable () async -> Void) async {
         setSuspended(true)
         await uninterruptibleDelay(.microseconds(100)...(.milliseconds(5)))
         setSuspended(true)
+        await onSignalled()
     }
 
     func resume(before end: Moment?) async -> Bool {

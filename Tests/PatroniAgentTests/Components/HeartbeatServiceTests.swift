@@ -68,10 +68,9 @@ private final class PromisingPeers: PeerClient {
         await node.store.close()
     }
 
-    /// Starts a leader that has the synchronous standby "beta".
-    private func startLeader(in rig: Rig, peers: PromisingPeers) async throws -> (RigNode, LoopComponents) {
-        let node = try await rig.node("alpha", dcs: #", "synchronous_mode": true, "ttl": 300"#)
-        let loop = node.components(peers: peers)
+    /// Makes `node` the leader of a cluster with the standby "beta".
+    @discardableResult
+    private func lead(_ node: RigNode, _ loop: LoopComponents, in rig: Rig) async throws -> Cluster {
         await node.server.place(.primary, control: .inProduction)
         for _ in 1...3 { _ = await loop.cycle.haCycle.run() }
         #expect(loop.state.lease.isValid)
@@ -80,6 +79,14 @@ private final class PromisingPeers: PeerClient {
         standby.sealedFailoverStatus = SealedFailoverStatus(unreachableLeader: nil, sealedTakeoverListVersion: nil)
         cluster.members = [loop.status.publisher.memberKeyContent, standby]
         loop.state.cluster.recordRead(cluster, at: rig.time.wallTime)
+        return cluster
+    }
+
+    /// Starts a leader that has the synchronous standby "beta".
+    private func startLeader(in rig: Rig, peers: PromisingPeers) async throws -> (RigNode, LoopComponents) {
+        let node = try await rig.node("alpha", dcs: #", "synchronous_mode": true, "ttl": 300"#)
+        let loop = node.components(peers: peers)
+        let cluster = try await lead(node, loop, in: rig)
         let sync = SyncState(leader: "alpha", standbys: ["beta"])
         #expect(await loop.leadership.syncReplication.writeSyncKey(sync, ifVersion: cluster.sync.version).isWritten)
         loop.leadership.heartbeats.startIfNeeded()
@@ -100,6 +107,31 @@ private final class PromisingPeers: PeerClient {
         }
         #expect((3...7).contains(versions.count))
         #expect(!loop.leadership.suspension.isSuspensionRequiredOrInEffect)
+        loop.leadership.leaseKeeper.endLeaseWithoutReleasingLock()
+        await node.store.close()
+    }
+
+    @Test func `the fencer spares a suspended primary whose processes are slow to stop`() async throws {
+        let (rig, peers, fencer) = (try await Rig(), PromisingPeers(), HeardGuard(hasFencer: true))
+        let node = try await rig.node("alpha", dcs: #", "sealed_failover": "always", "ttl": 300"#)
+        let loop = node.components(leaseGuard: fencer, peers: peers)
+        try await lead(node, loop, in: rig)
+        loop.leadership.leaseKeeper.record(.clusterHasHadOtherMembers)
+        loop.leadership.heartbeats.startIfNeeded()
+        func timeUntilFencing() throws -> Duration {
+            try #require(fencer.limit) - Fencing.marginBeforeLeaseExpiry - rig.time.now
+        }
+        try await rig.eventually("the promises limit the writes") { try timeUntilFencing() < .seconds(10) }
+        await node.server.trouble { $0.suspensionTakes = .seconds(2) }
+        node.store.line = .silent
+        peers.respond(with: nil)
+        var shortestTime = try timeUntilFencing()
+        for _ in 0..<300 {
+            await rig.time.sleep(until: rig.time.now + .milliseconds(50))
+            shortestTime = min(shortestTime, try timeUntilFencing())
+        }
+        #expect(shortestTime > .zero)
+        #expect(loop.leadership.suspension.isPostgresSuspended)
         loop.leadership.leaseKeeper.endLeaseWithoutReleasingLock()
         await node.store.close()
     }
