@@ -114,6 +114,29 @@ import Testing
         }
     }
 
+    @Test(arguments: [Line.healthy, .delaysReleaseResponse])
+    func `a member that has stopped PostgreSQL after a failed promotion does not back off`(line: Line) async throws {
+        let rig = try await Rig()
+        let (alpha, beta) = (try await rig.member("alpha"), try await rig.member("beta"))
+        await alpha.server.place(.primary, control: .inProduction)
+        beta.store.line = line
+        try await rig.running(alpha, beta) {
+            try await rig.settled(alpha, beta)
+            await beta.server.trouble { $0.promotionHangs = true }
+            await alpha.server.trouble { $0.startFails = true }
+            await alpha.server.crash()
+            try await rig.eventually("the promotion begins") { await beta.server.did.contains("promote") }
+            await rig.time.pause(for: .seconds(1))
+            await beta.server.trouble { $0.promotionHangs = false }
+            try await rig.eventually("beta releases the leader lock") { !beta.store.kindsAtRelease.isEmpty }
+            for _ in 0..<40 {
+                beta.agent.wakeLoop()
+                await rig.time.pause(for: .milliseconds(250))
+            }
+            #expect(await beta.server.kind == .primary)
+        }
+    }
+
     @Test func `a member backs off after pre_promote has failed, even if a cycle overlaps the release`() async throws {
         let rig = try await Rig()
         let (alpha, beta) = (try await rig.member("alpha"), try await rig.member("beta"))

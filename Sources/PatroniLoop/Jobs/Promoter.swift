@@ -84,6 +84,7 @@ final class Promoter {
     func promote(isolation: isolated any Actor = #isolation) async throws(JobFailure) -> JobOutcome {
         var record = PromotionRecord(at: now, time.wallTime)
         var promotion = Promotion()
+        var hasStoppedServer = false
         while true {
             let step = promotion.nextStep()
             if case .finished(let result) = step {
@@ -93,6 +94,9 @@ final class Promoter {
                 case .postponed(let reason):
                     log.warning("Postponing promotion because \(reason)")
                     return .cancelled
+                // A failure starts the backoff. A stopped server needs none, because the other members hold their
+                // election while it restarts, and this member might be the only one that can lead.
+                case .failed where hasStoppedServer: return .cancelled
                 case .failed(let reason): throw JobFailure(reason)
                 }
             }
@@ -103,6 +107,7 @@ final class Promoter {
                 if let refusal { Promotion.Event.leaseExpiredOrJobCancelled(refusal) } else { await execute(step) }
             record.append(PromotionRecord.Step(step, event, began: start, took: now - start))
             promotion.record(event)
+            if case .serverStopped = event { hasStoppedServer = true }
         }
     }
 
@@ -126,9 +131,8 @@ final class Promoter {
         case .releaseLock:
             // A cancelled job must not release a lock that was acquired in a later race.
             if JobToken.current.isCancelled { return .lockReleased }
-            // A cycle that finds the lock released cancels this job. The failure must still start the backoff, because a
-            // server that was not stopped would win the next election immediately.
-            if jobs.current?.isIrreversible == false { jobs.markOutcomeFinal() }
+            // A cycle that finds the lock released cancels this job.
+            jobs.markOutcomeFinal()
             await leaseKeeper.release(lastLSN: nil)
             return .lockReleased
         case .waitBeforeRetry(let duration):
@@ -273,7 +277,7 @@ final class Promoter {
         do throws(JobFailure) {
             try await postmaster.promote(claim, by: now + Self.promotionTimeout, onSignalled: onSignalled)
         } catch {
-            // The error is logged here, because the next step releases the lock, which cancels this job.
+            // The error is logged here, because the job ends as cancelled after the server has been stopped.
             if !JobToken.current.isCancelled { log.error("could not promote PostgreSQL: \(error)") }
             let wasSignalled = lease.current.isPromotionRequested && !JobToken.current.isCancelled
             return .promotionFailed(error.explanation, wasTold: wasSignalled)
