@@ -63,6 +63,20 @@ import Testing
         }
     }
 
+    @Test func `a new agent process keeps hot_standby_feedback on until no logical slot needs it`() async throws {
+        let one = try TestMember("one") { $0.agentControlledParameters["wal_level"] = "logical" }
+        try await withMembers(one) {
+            try await one.bootstrap()
+            await arrange(try await one.database(), on: "one", leader: one, slots: ["a": Self.logical("postgres")])
+            try await one.stop()
+            let database = try await one.database()
+            try await database.server.postmaster.start(.standby(.nobody), timeout: .seconds(60))
+            #expect(try await one.value("SHOW hot_standby_feedback") == "on")
+            await arrange(database, on: "one", leader: one, slots: [:])
+            try await eventually("the reload") { try await one.value("SHOW hot_standby_feedback") == "off" }
+        }
+    }
+
     @Test func `the creation of a slot outlasts a pass, and is cancelled if the slot is no longer needed`() async throws
     {
         let one = try TestMember("one") { $0.agentControlledParameters["wal_level"] = "logical" }

@@ -63,6 +63,25 @@ package struct ServerConfiguration: Sendable {
         self.serverSupportedSettingNames = serverSupportedSettingNames
     }
 
+    /// Reads postgresql.conf, without the included files, which the agent never rewrites.
+    func readParameters() async throws(FileError) -> Parameters {
+        let path = server.files.mainConfigurationFile
+        let text: String
+        do throws(FileError) {
+            text = try await offPool { () throws(FileError) in
+                try FileReading.text(path, limit: ServerFileWriter.maximumFileSize)
+            }
+        } catch {
+            guard error.isNotFound else { throw error }
+            text = ""
+        }
+        var parameters = Parameters()
+        for line in text.split(whereSeparator: \.isNewline).compactMap(ConfigurationLine.init) {
+            parameters[line.name] = line.value
+        }
+        return parameters
+    }
+
     /// Renders postgresql.conf, with warnings about values that were omitted or corrected (CFG-255, CFG-265).
     package func text(_ desired: DesiredConfiguration) -> (text: String, warnings: [String]) {
         var parameters = desired.parameters.filter { !ParameterRules.isRecoverySetting($0) }

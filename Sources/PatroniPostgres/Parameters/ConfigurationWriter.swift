@@ -36,7 +36,8 @@ package final class ConfigurationWriter {
     private var synchronousSettings = SynchronousStandbySettings()
     private let writes = SerialSection()
     /// Whether `hot_standby_feedback` is forced on, so that vacuum on the primary cannot invalidate logical slots (HA-276).
-    private var enforcesHotStandbyFeedback = false
+    /// It is nil until the first write or slot reconciliation.
+    private var enforcesHotStandbyFeedback: Bool?
     private var confirmsDemotion = true
     private(set) var selectedSource: SelectedSource?
     private var cachedSupportedParameterNames: Set<String>?
@@ -129,7 +130,7 @@ package final class ConfigurationWriter {
     func applySynchronousSettings() async throws(JobFailure) -> Bool {
         try await writes.run { () async throws(JobFailure) in
             let server = try await instance.server()
-            let inFile = try await readSynchronousValues(server)
+            let inFile = try await readParameters(server).synchronousValues
             // The server's values differ from the file if the previous agent process exited before the reload.
             let inEffect = writtenParameters.isEmpty ? inFile : writtenParameters.synchronousValues
             if inFile == inEffect, inFile == synchronousValues(server) { return false }
@@ -172,8 +173,9 @@ package final class ConfigurationWriter {
 
     /// Forces `hot_standby_feedback` on or returns it to its configured value. Returns whether the server was reloaded.
     func setHotStandbyFeedback(isEnforced: Bool) async -> Bool {
-        guard isEnforced != enforcesHotStandbyFeedback else { return false }
+        let wasEnforced = enforcesHotStandbyFeedback == true
         enforcesHotStandbyFeedback = isEnforced
+        guard isEnforced != wasEnforced else { return false }
         let isReloaded = await writeAndReload()
         // Without a reload, the next call has to try again.
         if !isReloaded { enforcesHotStandbyFeedback = !isEnforced }
@@ -214,11 +216,21 @@ package final class ConfigurationWriter {
         // Keep the existing recovery settings if a recovery target is pending, so that a point-in-time recovery that an
         // operator started manually can finish.
         if !isBootstrapping, await pendingRecoveryTarget(server) != nil { desired.keepsExistingRecoverySettings = true }
-        if !synchronousSettings.isKnown { synchronousSettings.inherit(try await readSynchronousValues(server)) }
+        if !synchronousSettings.isKnown {
+            synchronousSettings.inherit(try await readParameters(server).synchronousValues)
+        }
         let files = ServerConfiguration(server, serverSupportedSettingNames: await supportedParameterNames())
         guard let values = synchronousValues(server) else { throw JobFailure("synchronous_standby_names is unknown") }
         desired.parameters.synchronousValues = values
-        desired.enforcesHotStandbyFeedback = enforcesHotStandbyFeedback
+        if enforcesHotStandbyFeedback == nil {
+            // A replica that streams without feedback, however briefly, clears its catalog_xmin on the primary. The value
+            // of the previous agent process therefore applies until the slots have been reconciled.
+            let name = "hot_standby_feedback"
+            let inFile = try? await readParameters(server)[name]
+            let wasEnforced = instance.cluster.useSlots && inFile == "on" && desiredParameters(server)[name] != "on"
+            enforcesHotStandbyFeedback = enforcesHotStandbyFeedback ?? wasEnforced
+        }
+        desired.enforcesHotStandbyFeedback = enforcesHotStandbyFeedback == true
         let recovery = desired.recovery
         if !confirmsDemotion { desired.recovery?.isStandbyLeader = false }
         do throws(FileError) {
@@ -229,10 +241,8 @@ package final class ConfigurationWriter {
         writtenParameters = desired.parameters
     }
 
-    private func readSynchronousValues(_ server: LocalServer) async throws(JobFailure)
-        -> SynchronousStandbySettings.Values
-    {
-        do throws(FileError) { return try await ServerConfiguration(server).readSynchronousValues() } catch {
+    private func readParameters(_ server: LocalServer) async throws(JobFailure) -> Parameters {
+        do throws(FileError) { return try await ServerConfiguration(server).readParameters() } catch {
             throw JobFailure(error.description)
         }
     }
