@@ -98,7 +98,8 @@ struct CARotationTests {
         #expect(await complaint { _ = try await RotationClient(host: foreign).send(request, to: node) }.contains("403"))
         // A node certificate does not identify a database node, which would receive the secrets.
         let asDatabaseNode = RotationPlan.Node(name: "pg3", address: "127.0.0.3")
-        #expect(await complaint { _ = try await client.send(request, to: asDatabaseNode) } != "")
+        let message = await complaint { _ = try await client.send(request, to: asDatabaseNode) }
+        #expect(message.contains("pg3 at 127.0.0.3") && !message.contains("https://"))
         #expect(try RotationState.read(witness.layout) == nil)
         #expect(try await client.send(request, to: node).completed == .stage)
         (request.step, request.secrets) = (.distrustOldCA, nil)

@@ -57,6 +57,15 @@ import Testing
         }
     }
 
+    @Test func `a connection error names the address of the join service`() async throws {
+        let machine = try await TestMachine(1)
+        let token = try await TokenFile(host: machine.host).add(lifetime: .seconds(3600)).token
+        let endpoint = Endpoint(host: "127.0.0.1", port: machine.layout.ports.joinService)
+        let client = JoinClient(endpoint: endpoint, token: token, host: Host(), connectionRetryTimeout: .zero)
+        let message = await complaint { _ = try await client.fetchBundle(asWitness: false) }
+        #expect(message.contains("join service at \(endpoint): ") && !message.contains("https://"))
+    }
+
     @Test func `a token opens it, and one of another cluster's authority is not believed`() async throws {
         let door = try await Open()
         var expected = JoinBundle(scope: "shop", clientAddress: "127.0.0.1")

@@ -100,15 +100,16 @@ struct JoinClient: Sendable {
             do throws(HTTPFailure) {
                 response = try await http.send(request, by: host.time.now + .seconds(30), maximumBody: 1 << 20)
             } catch {
+                let reason = error.reason(omitting: request.redactedURL)
                 if case .tlsFailed = error {
                     throw NodeError(
                         "could not verify that \(endpoint) is the cluster's join service, so the token's secret was not "
-                            + "sent: \(error)\nHINT: Check the address, and the clocks of both nodes.",
+                            + "sent: \(reason)\nHINT: Check the address, and the clocks of both nodes.",
                         isPermanent: true)
                 }
                 throw NodeError(
                     """
-                    could not reach the join service: \(error)
+                    could not reach the join service at \(endpoint): \(reason)
                     HINT: The join service runs only on the node that issued the token, and only until the token \
                     expires. Run "patroni token" on that node, and open port \(endpoint.port) in its firewall.
                     """,
@@ -135,4 +136,9 @@ struct JoinClient: Sendable {
             }
         }
     }
+}
+
+extension HTTPFailure {
+    /// Returns the description without `url`. The host in a URL of the join service is a certificate name, not an address.
+    func reason(omitting url: String) -> String { String("\(self)".trimmingPrefix("\(url): ")) }
 }

@@ -42,7 +42,7 @@ struct RotationClient: Sendable {
             }
             throw Self.unreachable(node, port: port, reason: "HTTP status \(response.status)")
         case .failure(let error):
-            throw Self.unreachable(node, port: port, reason: String("\(error)".trimmingPrefix("\(url): ")))
+            throw Self.unreachable(node, port: port, reason: error.reason(omitting: url))
         }
     }
 
