@@ -8,6 +8,8 @@ import PatroniPorts
 import PatroniSupport
 
 final class DivergenceResolver {
+    private var remoteRewindSource: Upstream?
+
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
     private let postgres: PostgresStateCache
@@ -82,7 +84,9 @@ final class DivergenceResolver {
         }
         if wasRunning { await callbacks.didStop(as: ruleState.role) }
         switch await runRewind(from: upstream) {
-        case .rewound: return .succeeded
+        case .rewound:
+            remoteRewindSource = source == .remote ? upstream : nil
+            return .succeeded
         case .failed(let reason, isFinal: true): throw JobFailure(reason)
         case .failed(let reason, isFinal: false), .postponed(let reason):
             log.warning("could not rewind with pg_rewind, will retry: \(reason)")
@@ -90,6 +94,9 @@ final class DivergenceResolver {
         case .cancelled: return .cancelled
         }
     }
+
+    /// Returns the remote primary if this member has been rewound from it since the last call.
+    func takeRemoteRewindSource() -> Upstream? { remoteRewindSource.take() }
 
     private func runRewind(from upstream: Upstream) async -> RewindOutcome {
         switch upstream {

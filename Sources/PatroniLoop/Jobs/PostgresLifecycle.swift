@@ -62,6 +62,7 @@ final class PostgresLifecycle {
     private var now: Moment { time.now }
 
     func start(_ mode: StartMode, isolation: isolated any Actor = #isolation) async throws(JobFailure) {
+        let rewindSource = divergence.takeRemoteRewindSource()
         switch mode {
         case .primary:
             await syncReplication.prepareForPrimaryStart()
@@ -70,8 +71,11 @@ final class PostgresLifecycle {
             await callbacks.didStart(as: .primary)
         case .standby(let target):
             let wasLeader = ruleState.role == .demoted || ruleState.role == .primary || ruleState.role == .standbyLeader
+            // A rewound server needs further WAL from the source to become consistent. That also applies to a standby
+            // leader whose cluster was promoted during the rewind.
+            let requiredSource = target == .nobody && lease.isValid ? rewindSource : nil
             try await startStandby(
-                following: cluster.upstream(for: target, settings), as: .replica,
+                following: requiredSource ?? cluster.upstream(for: target, settings), as: .replica,
                 isRoleChange: wasLeader && postgres.hasRunStartCallback)
         case .standbyLeader:
             let isRoleChange = postgres.hasRunStartCallback && ruleState.role != .standbyLeader
