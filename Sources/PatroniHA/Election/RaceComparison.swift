@@ -309,7 +309,9 @@ enum RaceComparison {
         let hasPendingVote = competingPeers(situation).contains {
             isQuorumVoter($0, situation) && !QuorumVoterDisconnection.hasFinalLSN($0, situation)
         }
-        return .endCycle(.tooFewVotes(votes, quorum: needed), again: hasPendingVote ? .milliseconds(50) : .seconds(1))
+        // A voter normally disconnects at once, but a stalled disk can delay it for up to a minute.
+        let interval: Duration = .milliseconds(situation.hasLeaderLockBeenFree(forLessThan: .seconds(1)) ? 50 : 200)
+        return .endCycle(.tooFewVotes(votes, quorum: needed), again: hasPendingVote ? interval : .seconds(1))
     }
 
     static func usesQuorum(_ situation: Situation) -> Bool {

@@ -5,6 +5,7 @@ import Testing
 
 @testable import PatroniClusterModel
 @testable import PatroniHA
+@testable import PatroniSupport
 
 @Suite("Leader race with synchronous replication") struct SynchronousRaceTests {
     /// It has left the former leader, so that its own vote counts.
@@ -167,4 +168,14 @@ import Testing
     ]
 
     @Test(arguments: rows) func row(_ row: Row) { row.check() }
+
+    @Test(arguments: [(0, 50), (5, 200)])
+    func `a voter that is slow to disconnect is polled less often`(seconds: Int, milliseconds: Int) {
+        let observation = Self.beta(.quorum, Self.quorum)
+            .cluster { $0.change("gamma") { $0.sealedFailoverStatus = SealedFailoverStatus() } }
+        var state = RuleState()
+        state.leaderLockFreeSince = observation.now - .seconds(seconds)
+        let world = World(peers: [.standby("gamma").with { $0.isReceivingWAL = true }])
+        #expect(Transcript.of(observation, state, world).again == .milliseconds(milliseconds))
+    }
 }
