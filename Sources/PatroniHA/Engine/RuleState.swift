@@ -50,7 +50,7 @@ package struct RuleState: Sendable, Hashable, Codable {
     /// The clone or reinitialize job that populated the data directory. The value is cleared once PostgreSQL has been
     /// started on that directory.
     package private(set) var cloneJobAwaitingFirstStart: Job?
-    /// When the last attempt to copy permanent logical slots ended.
+    /// When the last attempt to copy permanent logical slots ended. A clone or a rewind removes the slots, and clears it.
     package var slotsCopiedAt: Moment?
     /// Whether this agent has seen a running postmaster.
     package private(set) var hasSeenPostmaster: Bool?
@@ -301,6 +301,7 @@ extension RuleState {
             if outcome == .succeeded { ownTimeline = nil }
             wasPostgresRunning = false
             crashedAt = nil
+            slotsCopiedAt = nil
             role = outcome == .succeeded ? .replica : role
         case .start, .restart:
             startFailure = failureRecord
@@ -329,6 +330,7 @@ extension RuleState {
             if outcome == .succeeded { ownTimeline = nil }
         case .rewind:
             wasPostgresRunning = false
+            slotsCopiedAt = nil
             // A cancelled rewind is not a failure. It is retried after a delay (HA-246).
             divergence = failure.map(Divergence.rewindFailed) ?? (outcome == .succeeded ? .none : .diverged)
             if divergence == .none { ownTimeline = nil }

@@ -123,6 +123,15 @@ import Testing
         #expect(memory.role == .demoted)
     }
 
+    @Test(arguments: [Job.reinitializeFromLeader("alpha"), .rewind(from: .remote)])
+    func `a job that removes the slots ends the delay between two copies of them`(job: Job) {
+        var state = RuleState()
+        state.recordJobEnd(.copySlots(["a"], from: "alpha"), .succeeded, at: .start, settings: ClusterSettings())
+        #expect(state.slotsCopiedAt == .start)
+        state.recordJobEnd(job, .succeeded, at: .start, settings: ClusterSettings())
+        #expect(state.slotsCopiedAt == nil)
+    }
+
     @Test func aPrimaryThatIsStartedAgainStaysOne() {
         var memory = RuleState()
         memory.update(with: .crashedPrimary)
