@@ -80,7 +80,9 @@ struct StoreScenario: Sendable, CustomTestStringConvertible {
             .open("alpha"), .open("beta"), .ask("alpha", .acquire), .ask("alpha", .publish(running)), .open("alpha"),
             .ask("alpha", .renew), .ask("alpha", .read), .ask("alpha", .publish(running)), .pass(.seconds(2)),
             .ask("alpha", .renew), .pass(.seconds(2)), .ask("alpha", .renew), .pass(.seconds(2)),
-            .ask("alpha", .renew), .ask("beta", .acquire), .open("alpha"), .ask("alpha", .acquire), .pass(.seconds(8)),
+            .ask("alpha", .renew), .ask("beta", .acquire),
+            // etcd revokes leases that expire within 500 ms of each other in no particular order.
+            .pass(.seconds(1)), .open("alpha"), .ask("alpha", .acquire), .pass(.seconds(8)),
             // A claim outlives its session; what is under it does not.
             .ask("beta", .claimInitialize), .pass(.seconds(8)), .ask("alpha", .claimInitialize),
         ])
