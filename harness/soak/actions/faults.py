@@ -178,7 +178,8 @@ def veto_promotion(context: Context) -> None:
             script = f'echo >> {attempts[node]}; false' if is_vetoed else 'true'
             node.configuration['postgresql']['pre_promote'] = f'sh -c "{script}"'
             node.write_configuration()
-            context.control('reload', SCOPE, node.name, '--force')
+            if is_vetoed or node is not primary:
+                context.control('reload', SCOPE, node.name, '--force')
 
     configure(is_vetoed=True)
     with (primary := context.affect(context.cluster.primary or context.node)).kept_down, primary.isolated():
@@ -189,6 +190,8 @@ def veto_promotion(context: Context) -> None:
             if path.exists() and (count := path.stat().st_size) > 1:
                 context.system.report('no-backoff', f'{node.name} ran pre_promote {count} times in {ttl / 2:.0f} s', node)
         configure(is_vetoed=False)
+    if not any(path.exists() for path in attempts.values()):
+        raise Skipped('no member ran pre_promote')
 
 
 @action(FAULT, weight=0)
