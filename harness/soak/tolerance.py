@@ -51,6 +51,16 @@ class Outage:
         active = [span for span in self.causes if span.end > self.moment and span.action not in PLANNED | HANDOVERS]
         return self.setup.failover_timeout if not active or self._tolerates(active) else None
 
+    def blocking_former_leaders(self, leader: str) -> list[str]:
+        """The former leaders that failed with overflowed subtransactions, and without which `leader` cannot commit.
+
+        Such a member admits no session as a replica, so the outage lasts until its own agent rewinds it.
+        """
+        overflowed = {span.target for span in self.spans if span.action == 'subtransactions'}
+        former = overflowed & set(self.leaders) - {leader}
+        others = [member for member in self.members if member.name not in former]
+        return sorted(former) if any(member.name == leader and not self._can_commit(member, others) for member in others) else []
+
     @property
     def _disturbed(self) -> set[str]:
         """The members that have been affected, and so might not be ready to confirm a commit or to take over."""

@@ -31,6 +31,7 @@ class Availability(Checker):
                     'needless-outage',
                     f'no commit was acknowledged for {until - since:.0f} s instead of at most {bound:.0f} s after {causes}',
                     self.system.leader_at(until),
+                    *map(self.system.node, outage.blocking_former_leaders(self.history.leader_at(since))),
                     time=since,
                 )
                 return
