@@ -27,11 +27,9 @@ extension Postmaster {
         _ = try? process.send(SIGSTOP)
         let pid = pid
         await offPool {
-            var isPostmasterRunning: Bool { ProcessTable.entry(pid).map { $0.isAlive && !$0.isSuspended } ?? false }
             for _ in 0..<Self.signalAttempts {
                 // A postmaster that has not stopped yet might be creating a child that the scan would miss.
-                if isPostmasterRunning { usleep(500) }
-                let isComplete = !isPostmasterRunning
+                let isComplete = ProcessTable.entry(pid).map { $0.isSuspended || !$0.isAlive } ?? true
                 for child in ProcessTable.children(of: pid) { _ = try? ProcessHandle(pid: child.pid)?.send(SIGSTOP) }
                 if isComplete { break }
             }
