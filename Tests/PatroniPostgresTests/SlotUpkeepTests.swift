@@ -72,7 +72,13 @@ import Testing
             let database = try await one.database()
             try await database.server.postmaster.start(.standby(.nobody), timeout: .seconds(60))
             #expect(try await one.value("SHOW hot_standby_feedback") == "on")
-            await arrange(database, on: "one", leader: one, slots: [:])
+
+            // This agent cannot write the configuration during its first reconciliation, because it has no upstream yet.
+            let next = try await one.database()
+            await arrange(next, on: "one", leader: one, slots: ["a": Self.logical("postgres")])
+            try await next.server.replication.follow(.nobody, restart: false)
+            #expect(try await one.configuration.readParameters()["hot_standby_feedback"] == "on")
+            await arrange(next, on: "one", leader: one, slots: [:])
             try await eventually("the reload") { try await one.value("SHOW hot_standby_feedback") == "off" }
         }
     }

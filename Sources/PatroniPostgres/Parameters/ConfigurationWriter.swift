@@ -173,12 +173,12 @@ package final class ConfigurationWriter {
 
     /// Forces `hot_standby_feedback` on or returns it to its configured value. Returns whether the server was reloaded.
     func setHotStandbyFeedback(isEnforced: Bool) async -> Bool {
-        let wasEnforced = enforcesHotStandbyFeedback == true
+        let previous = enforcesHotStandbyFeedback
         enforcesHotStandbyFeedback = isEnforced
-        guard isEnforced != wasEnforced else { return false }
+        guard isEnforced != (previous ?? false) else { return false }
         let isReloaded = await writeAndReload()
         // Without a reload, the next call has to try again.
-        if !isReloaded { enforcesHotStandbyFeedback = !isEnforced }
+        if !isReloaded { enforcesHotStandbyFeedback = previous }
         return isReloaded
     }
 
