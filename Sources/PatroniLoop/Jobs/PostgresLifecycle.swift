@@ -71,9 +71,11 @@ final class PostgresLifecycle {
             await callbacks.didStart(as: .primary)
         case .standby(let target):
             let wasLeader = ruleState.role == .demoted || ruleState.role == .primary || ruleState.role == .standbyLeader
-            // A rewound server needs further WAL from the source to become consistent. That also applies to a standby
-            // leader whose cluster was promoted during the rewind.
-            let requiredSource = target == .nobody && lease.isValid ? rewindSource : nil
+            // A rewound server needs further WAL from the source to become consistent. If the cluster was promoted
+            // during the rewind and has no other leader, only the former remote primary can send it.
+            let hasOtherLeader = cluster.lastKnown?.leader.map { $0.name != config.memberName } ?? false
+            let lacksUpstream = target == .nobody && !hasOtherLeader && !config.local.tags.isArchiveOnly
+            let requiredSource = lacksUpstream ? rewindSource : nil
             try await startStandby(
                 following: requiredSource ?? cluster.upstream(for: target, settings), as: .replica,
                 isRoleChange: wasLeader && postgres.hasRunStartCallback)

@@ -2,22 +2,27 @@
 
 import PatroniClusterModel
 import PatroniHA
+import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import TestSupport
 import Testing
 
 @testable import PatroniLoop
 
 @ComponentActor @Suite(.inVirtualTime) struct PostgresLifecycleTests {
-    @Test(arguments: [true, false])
-    func `only a leader's first start after a rewind streams from the remote primary`(isLeader: Bool) async throws {
+    @Test(arguments: ["alpha", "beta", nil] as [MemberName?])
+    func `the first start after a rewind uses its source, unless another member leads`(leader: MemberName?) async throws
+    {
         let rig = try await Rig()
         let node = try await rig.node("alpha", dcs: #", "standby_cluster": {"host": "elsewhere"}"#)
         let loop = node.components()
-        if isLeader { #expect(await loop.leadership.leaseKeeper.request(.acquire).outcome == .held) }
+        var cluster = try await rig.cluster()
+        cluster.leader = leader.map { Leader(name: $0) }
+        loop.state.cluster.recordRead(cluster, at: rig.time.wallTime)
         #expect(try await loop.operations.divergenceResolver.rewind(from: .remote) == .succeeded)
         try await loop.operations.postgresLifecycle.start(.standby(.nobody))
-        #expect(await node.server.followsRemote == isLeader)
+        #expect(await node.server.followsRemote == (leader != "beta"))
 
         await node.server.crash()
         try await loop.operations.postgresLifecycle.start(.standby(.nobody))
