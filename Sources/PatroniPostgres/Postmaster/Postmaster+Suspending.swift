@@ -23,22 +23,35 @@ extension Postmaster {
 
     /// Sends SIGSTOP to every process. It does not wait for the children to stop, because a process with a pending
     /// SIGSTOP cannot return from its system call.
-    private func sendStopSignals() async {
+    private func sendStopSignals(_ time: any TimeSource) async {
         _ = try? process.send(SIGSTOP)
+        if await stopChildrenOnce() { return }
+        // A scan of all processes is slow on a busy host, so only the postmaster is polled.
         let pid = pid
-        await offPool {
-            for _ in 0..<Self.signalAttempts {
-                // A postmaster that has not stopped yet might be creating a child that the scan would miss.
-                let isComplete = ProcessTable.entry(pid).map { $0.isSuspended || !$0.isAlive } ?? true
-                for child in ProcessTable.children(of: pid) { _ = try? ProcessHandle(pid: child.pid)?.send(SIGSTOP) }
-                if isComplete { break }
-            }
+        for _ in 0..<Self.signalAttempts {
+            if await offPool({ Self.hasStopped(pid) }) { break }
+            await time.sleep(until: time.now + .milliseconds(5))
         }
+        _ = await stopChildrenOnce()
+    }
+
+    /// Returns false if a child might have been missed, because a pending SIGSTOP does not abort a `fork` in progress.
+    private func stopChildrenOnce() async -> Bool {
+        let pid = pid
+        return await offPool {
+            let isComplete = Self.hasStopped(pid)
+            for child in ProcessTable.children(of: pid) { _ = try? ProcessHandle(pid: child.pid)?.send(SIGSTOP) }
+            return isComplete
+        }
+    }
+
+    private static func hasStopped(_ pid: Int32) -> Bool {
+        ProcessTable.entry(pid).map { $0.isSuspended || !$0.isAlive } ?? true
     }
 
     /// Suspends every process. `onSignalled` runs before the wait for the processes to stop.
     package func suspend(time: any TimeSource = SystemClock(), onSignalled: @Sendable () async -> Void = {}) async {
-        await sendStopSignals()
+        await sendStopSignals(time)
         await onSignalled()
         await signalChildren(SIGSTOP, before: nil, time)
         let process = process
