@@ -8,7 +8,8 @@ import PatroniPorts
 import PatroniSupport
 
 final class DivergenceResolver {
-    private var remoteRewindSource: Upstream?
+    /// The remote primary, if this member has been rewound from it and PostgreSQL has not been started since.
+    private(set) var remoteRewindSource: Upstream?
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
@@ -95,8 +96,7 @@ final class DivergenceResolver {
         }
     }
 
-    /// Returns the remote primary if this member has been rewound from it since the last call.
-    func takeRemoteRewindSource() -> Upstream? { remoteRewindSource.take() }
+    func recordServerStart() { remoteRewindSource = nil }
 
     private func runRewind(from upstream: Upstream) async -> RewindOutcome {
         switch upstream {

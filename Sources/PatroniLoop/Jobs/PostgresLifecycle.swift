@@ -62,7 +62,6 @@ final class PostgresLifecycle {
     private var now: Moment { time.now }
 
     func start(_ mode: StartMode, isolation: isolated any Actor = #isolation) async throws(JobFailure) {
-        let rewindSource = divergence.takeRemoteRewindSource()
         switch mode {
         case .primary:
             await syncReplication.prepareForPrimaryStart()
@@ -73,9 +72,9 @@ final class PostgresLifecycle {
             let wasLeader = ruleState.role == .demoted || ruleState.role == .primary || ruleState.role == .standbyLeader
             // A rewound server needs further WAL from the source to become consistent. If the cluster was promoted
             // during the rewind and has no other leader, only the former remote primary can send it.
-            let hasOtherLeader = cluster.lastKnown?.leader.map { $0.name != config.memberName } ?? false
+            let hasOtherLeader = cluster.lastKnown?.leaderName.map { $0 != config.memberName } ?? false
             let lacksUpstream = target == .nobody && !hasOtherLeader && !config.local.tags.isArchiveOnly
-            let requiredSource = lacksUpstream ? rewindSource : nil
+            let requiredSource = lacksUpstream ? divergence.remoteRewindSource : nil
             try await startStandby(
                 following: requiredSource ?? cluster.upstream(for: target, settings), as: .replica,
                 isRoleChange: wasLeader && postgres.hasRunStartCallback)
@@ -84,6 +83,7 @@ final class PostgresLifecycle {
             try await startStandby(
                 following: .remote(try settings.requireRemoteSource()), as: .standbyLeader, isRoleChange: isRoleChange)
         }
+        divergence.recordServerStart()
         postgres.markStartCallbackRun()
     }
 

@@ -21,6 +21,9 @@ import Testing
         cluster.leader = leader.map { Leader(name: $0) }
         loop.state.cluster.recordRead(cluster, at: rig.time.wallTime)
         #expect(try await loop.operations.divergenceResolver.rewind(from: .remote) == .succeeded)
+        await node.server.trouble { $0.startFails = true }
+        await #expect(throws: JobFailure.self) { try await loop.operations.postgresLifecycle.start(.standby(.nobody)) }
+        await node.server.trouble { $0.startFails = false }
         try await loop.operations.postgresLifecycle.start(.standby(.nobody))
         #expect(await node.server.followsRemote == (leader != "beta"))
 
