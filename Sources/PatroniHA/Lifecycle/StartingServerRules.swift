@@ -23,7 +23,8 @@ enum StartingServerRules {
             ) { situation in
                 let desired = UpstreamTimelineCheck.upstreamAtStartup(
                     desired: FollowerRules.desiredUpstream(situation), situation)
-                guard !situation.holdsLeaderLock, situation.leader != nil, situation.ruleState.role != .primary,
+                guard !situation.holdsLeaderLock || desired == .remote, situation.leader != nil,
+                    situation.ruleState.role != .primary,
                     let target = situation.ruleState.configuredUpstream, target != desired
                 else { return nil }
                 return .act(.startJob(.follow(desired, restart: true)), because: .changingUpstream(desired))

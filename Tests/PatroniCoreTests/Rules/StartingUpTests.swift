@@ -60,6 +60,14 @@ import Testing
             fires: "starting-up/follower",
             then: .settles(.starting)),
         Row(
+            "a leader without an upstream follows the remote primary after a demotion", leader.ofStandbyCluster,
+            memory: { $0.recordJobStart(.start(.standby(.nobody)), at: .start) }, fires: "starting-up/another-leader",
+            then: .begins(.follow(.remote, restart: true))),
+        Row(
+            "a standby leader that follows the remote primary is not restarted", leader.ofStandbyCluster,
+            memory: { $0.recordJobStart(.start(.standbyLeader), at: .start) }, fires: "starting-up/in-time",
+            then: .settles(.stillStarting(left: .seconds(300)))),
+        Row(
             "paused: a start is only watched", leader.paused.ledBy("beta"), memory: since(500),
             fires: "starting-up/paused", then: .settles(.starting)),
     ]
