@@ -191,7 +191,8 @@ def veto_promotion(context: Context) -> None:
                 context.system.report('no-backoff', f'{node.name} ran pre_promote {count} times in {ttl / 2:.0f} s', node)
         configure(is_vetoed=False)
     if not any(path.exists() for path in attempts.values()):
-        raise Skipped('no member ran pre_promote')
+        # The action is not skipped, because the checkers have to take the primary's failure into account.
+        context.span.outcome = 'no member ran pre_promote'
 
 
 @action(FAULT, weight=0)
