@@ -17,6 +17,8 @@ MISSING_WAL, EARLY_REPLAY = 'missing WAL', 'early replay'
 # The member has been promoted to a timeline ID that another member had already used.
 DUPLICATE_TIMELINE = 'duplicate timeline'
 SEALED_FAILOVER = 'sealed-failover'
+# The member's server is running, but cannot follow the leader's timeline without a rewind.
+DIVERGED = 'diverged'
 
 
 class Term(NamedTuple):

@@ -10,6 +10,7 @@ from lab.monitor import SUSPICIOUS
 from .history import (
     BASE_BACKUP,
     DELTA_RESTORE,
+    DIVERGED,
     DUPLICATE_TIMELINE,
     MISSING_WAL,
     PROMOTION,
@@ -43,6 +44,7 @@ EVENTS = {
     }.items()
 }
 MESSAGES = {
+    DIVERGED: re.compile('forked off current database system timeline'),
     MISSING_WAL: re.compile(r'has already been removed|could not find previous WAL record'),
     SEALED_FAILOVER: re.compile('promoted self to leader in a sealed failover'),
     **{name: re.compile(safeguard.pattern) for name, safeguard in SAFEGUARDS.items()},

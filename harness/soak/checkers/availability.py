@@ -2,7 +2,7 @@
 
 from itertools import pairwise
 
-from ..history import PROMOTION
+from ..history import DIVERGED, PROMOTION
 from ..tolerance import PLANNED, PLANNED_DOWNTIME, Outage, is_harmless
 from .base import Checker, Period
 
@@ -27,11 +27,13 @@ class Availability(Checker):
             outage = Outage(self.setup, members, leaders, spans, (since + until) / 2)
             if (bound := outage.bound) and until - since > bound:
                 causes = ', '.join(f'{span.action} {span.target}'.strip() for span in outage.causes) or 'no action'
+                diverged = {each.member for each in self.history.events_between(since + bound, until, DIVERGED)}
+                blocking = diverged.intersection(outage.blocking_former_leaders(self.history.leader_at(since)))
                 self.system.report(
                     'needless-outage',
                     f'no commit was acknowledged for {until - since:.0f} s instead of at most {bound:.0f} s after {causes}',
                     self.system.leader_at(until),
-                    *map(self.system.node, outage.blocking_former_leaders(self.history.leader_at(since))),
+                    *map(self.system.node, sorted(blocking)),
                     time=since,
                 )
                 return
