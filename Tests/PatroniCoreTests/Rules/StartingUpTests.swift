@@ -61,11 +61,17 @@ import Testing
             then: .settles(.starting)),
         Row(
             "a leader without an upstream follows the remote primary after a demotion", leader.ofStandbyCluster,
-            memory: { $0.recordJobStart(.start(.standby(.nobody)), at: .start) }, fires: "starting-up/another-leader",
+            memory: {
+                $0.wasPrimary()
+                $0.recordJobStart(.start(.standby(.nobody)), at: .start)
+            }, fires: "starting-up/another-leader",
             then: .begins(.follow(.remote, restart: true))),
         Row(
             "a standby leader that follows the remote primary is not restarted", leader.ofStandbyCluster,
-            memory: { $0.recordJobStart(.start(.standbyLeader), at: .start) }, fires: "starting-up/in-time",
+            memory: {
+                $0.wasPrimary()
+                $0.recordJobStart(.start(.standbyLeader), at: .start)
+            }, fires: "starting-up/in-time",
             then: .settles(.stillStarting(left: .seconds(300)))),
         Row(
             "paused: a start is only watched", leader.paused.ledBy("beta"), memory: since(500),
