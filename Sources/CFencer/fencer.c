@@ -46,6 +46,8 @@ enum {
     PID_BITS = 22,
     // The maximum number of SIGKILL rounds, which are 10 ms apart.
     KILL_ROUNDS = 100,
+    // The interval at which the fencer checks a suspension that has outlasted the deadline.
+    SUSPENSION_CHECK_MILLISECONDS = 10,
 };
 
 struct cfencer_page {
@@ -79,6 +81,7 @@ struct cfencer_page {
     char stat[8], command[8], session_title[16];
     // The kernel's page size, which is up to 64 kB on arm64.
     uint64_t memory_page_bytes;
+    int64_t suspending_until;
 };
 
 // ---- Code that runs in the fencer ----
@@ -232,6 +235,7 @@ FENCER long read_proc_file(long proc_fd, const char *pid, const char *name, char
 struct process {
     long parent;
     int64_t started;
+    int is_stopped;
 };
 
 // Returns false if the process does not exist, is a zombie, or is hidden by /proc.
@@ -250,6 +254,7 @@ FENCER int find_process(struct cfencer_page *page, long proc_fd, const char *pid
         else if (field == 4) found->parent = found->parent * 10 + text[at] - '0';
         else if (field == 22) found->started = found->started * 10 + text[at] - '0';
     }
+    found->is_stopped = state == 'T';
     return field >= 22 && state != 'Z' && state != 'X' && state != 'x';
 }
 
@@ -401,6 +406,39 @@ FENCER void fence(struct cfencer_page *page) {
     raw_syscall(SYS_write, 2, (long)page->line, length, 0, 0);
 }
 
+// Sends SIGSTOP only to the children of the postmaster, because the agent resumes no other process.
+FENCER void stop_children(struct cfencer_page *page, long proc_fd, long postmaster) {
+    struct listing listing;
+    struct process process;
+    const char *name;
+    list_processes(&listing, proc_fd);
+    for (long pid; (pid = next_process(&listing, proc_fd, &name)) > 0;)
+        if (find_process(page, proc_fd, name, &process) && process.parent == postmaster)
+            raw_syscall(SYS_kill, pid, SIGSTOP, 0, 0, 0);
+}
+
+// Completes the suspension that the agent has begun. Returns false if there is none, so that PostgreSQL must be killed.
+// `completed` identifies the last suspension whose children were stopped.
+FENCER int complete_suspension(struct cfencer_page *page, int64_t *completed) {
+    int64_t until = __atomic_load_n(&page->suspending_until, __ATOMIC_SEQ_CST);
+    if (until <= now()) return 0;
+    long proc_fd = raw_syscall(SYS_openat, AT_FDCWD, (long)page->proc, O_RDONLY | O_DIRECTORY, 0, 0);
+    if (proc_fd < 0) return 0;
+    long postmaster = registered_postmaster(page, proc_fd);
+    char digits[16];
+    format_pid(postmaster, digits);
+    struct process process;
+    // A running postmaster could create a child that the scan misses.
+    int is_stopped = postmaster && find_process(page, proc_fd, digits, &process) && process.is_stopped;
+    if (is_stopped && *completed != until) {
+        stop_children(page, proc_fd, postmaster);
+        *completed = until;
+    }
+    raw_syscall(SYS_close, proc_fd, 0, 0, 0, 0);
+    // If the agent has resumed PostgreSQL during the scan, some children would otherwise remain stopped.
+    return is_stopped && __atomic_load_n(&page->suspending_until, __ATOMIC_SEQ_CST) == until;
+}
+
 // Records in the shared page whether the fencer can find and signal the registered postmaster.
 FENCER void verify_postmaster(struct cfencer_page *page) {
     int64_t server = __atomic_load_n(&page->server, __ATOMIC_ACQUIRE);
@@ -418,7 +456,7 @@ struct timer {
 
 FENCER void enforce_deadlines(struct cfencer_page *page) {
     uint64_t signals = (uint64_t)1 << (WAKE - 1);
-    int64_t handled_deadline = CFENCER_NEVER, handled_suspension = CFENCER_NEVER;
+    int64_t handled_deadline = CFENCER_NEVER, handled_suspension = CFENCER_NEVER, completed_suspension = 0;
     char signal_info[128];
     struct timer timer;
     struct pollfd events[2];
@@ -430,9 +468,12 @@ FENCER void enforce_deadlines(struct cfencer_page *page) {
         verify_postmaster(page);
         int64_t deadline = __atomic_load_n(&page->deadline, __ATOMIC_ACQUIRE), time = now();
         if (deadline <= time && deadline != handled_deadline) {
-            fence(page);
-            handled_deadline = deadline;
-            continue;
+            if (!complete_suspension(page, &completed_suspension)) {
+                fence(page);
+                handled_deadline = deadline;
+                continue;
+            }
+            deadline = now() + (int64_t)SUSPENSION_CHECK_MILLISECONDS * 1000000;
         }
         // The agent should have suspended PostgreSQL by this time. If only the agent is late, fencing at the deadline
         // is early enough. If the fencer itself wakes up late, the whole host was frozen and another member might
@@ -604,6 +645,10 @@ void cfencer_set_suspend_at(struct cfencer_page *page, int64_t moment) {
 }
 
 int64_t cfencer_suspend_at(const struct cfencer_page *page) { return __atomic_load_n(&page->suspend_at, __ATOMIC_ACQUIRE); }
+
+void cfencer_set_suspending_until(struct cfencer_page *page, int64_t moment) {
+    __atomic_store_n(&page->suspending_until, moment, __ATOMIC_SEQ_CST);
+}
 
 int cfencer_wake_signal(void) { return WAKE; }
 

@@ -82,6 +82,10 @@ package final class Fencer: Sendable {
         }
     }
 
+    /// Announces that the agent is suspending PostgreSQL. If the deadline passes while the postmaster is stopped, the
+    /// fencer suspends its children, and does not kill them before `moment`. Pass nil before PostgreSQL is resumed.
+    package func setSuspending(until moment: Moment?) { sharedMemory.setSuspending(until: moment) }
+
     /// Sets the postmaster that the fencer kills at the deadline, together with all of its children. Until a postmaster
     /// is set, the fencer instead kills processes named `postgres` whose working directory is the data directory.
     package func setPostmaster(_ postmaster: ProcessHandle) {
@@ -189,6 +193,8 @@ final class FencerSharedMemory: Sendable {
     }
 
     func expectPostgresSuspended(from moment: Moment?) { cfencer_set_suspend_at(page, moment?.nanoseconds ?? .max) }
+
+    func setSuspending(until moment: Moment?) { cfencer_set_suspending_until(page, moment?.nanoseconds ?? 0) }
 
     var lastKill: Fencer.KillRecord? {
         var processes: Int32 = 0

@@ -152,6 +152,43 @@ import Testing
         #expect(await process.waitForExit(by: time.now + .seconds(30)))
     }
 
+    enum SuspensionEnd: CaseIterable { case deadlinePostponed, timedOut, withdrawn, postmasterResumed }
+
+    @Test(arguments: SuspensionEnd.allCases)
+    func `a suspension that is incomplete at the deadline is completed`(end: SuspensionEnd) async throws {
+        let directory = try TemporaryDirectory()
+        let (postmaster, children) = try await disguisedServer()
+        let processes = children + [postmaster]
+        defer { for process in processes { _ = try? process.send(SIGKILL) } }
+        let (fencer, _) = try Fencer.start(guarding: try #require(FileReading.realPath(FilePath(directory.path))))
+        defer { fencer.terminate() }
+        fencer.setPostmaster(postmaster)
+        fencer.setSuspending(until: time.now + .seconds(1000))
+        _ = try postmaster.send(SIGSTOP)
+        try await eventually("the postmaster has stopped") { ProcessTable.entry(postmaster.pid)?.isSuspended == true }
+
+        fencer.setDeadline(time.now)
+        try await eventually("the children have stopped") {
+            children.allSatisfy { ProcessTable.entry($0.pid)?.isSuspended == true }
+        }
+        #expect(await !postmaster.waitForExit(by: time.now + .milliseconds(300)))
+
+        switch end {
+        case .deadlinePostponed:
+            fencer.setDeadline(time.now + .seconds(1000))
+            await time.sleep(until: time.now + .seconds(1))
+            fencer.setSuspending(until: nil)
+            for process in processes { _ = try process.send(SIGCONT) }
+            #expect(await !postmaster.waitForExit(by: time.now + .milliseconds(300)))
+            #expect(processes.allSatisfy { ProcessTable.entry($0.pid)?.isSuspended == false })
+            return
+        case .timedOut: fencer.setSuspending(until: time.now + .milliseconds(100))
+        case .withdrawn: fencer.setSuspending(until: nil)
+        case .postmasterResumed: _ = try postmaster.send(SIGCONT)
+        }
+        for process in processes { #expect(await process.waitForExit(by: time.now + .seconds(30))) }
+    }
+
     /// A server that has another name, works in another place, and has two children.
     private func disguisedServer() async throws -> (postmaster: ProcessHandle, children: [ProcessHandle]) {
         let shell = try #require(SystemInfo.findExecutable("sh"))

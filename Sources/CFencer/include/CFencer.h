@@ -28,6 +28,10 @@ int64_t cfencer_deadline(const struct cfencer_page *page);
 // required if no time was set before.
 void cfencer_set_suspend_at(struct cfencer_page *page, int64_t moment);
 int64_t cfencer_suspend_at(const struct cfencer_page *page);
+
+// Announces that the agent is suspending PostgreSQL. If the deadline passes and the postmaster is stopped, the fencer
+// stops its children, and waits until `moment` for a new deadline. It must be reset to 0 before PostgreSQL is resumed.
+void cfencer_set_suspending_until(struct cfencer_page *page, int64_t moment);
 // Registers the postmaster. Its start time `started`, in clock ticks since boot, protects against PID reuse. The fencer
 // kills the postmaster and all its children, regardless of their names and working directories. Send the wake signal to
 // make the fencer verify that it can do so.

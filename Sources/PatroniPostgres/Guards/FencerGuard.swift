@@ -113,6 +113,9 @@ final class FencerGuard: Sendable {
 
     func expectSuspension(from moment: Moment?) { state.withLock { $0.fencer?.expectPostgresSuspended(from: moment) } }
 
+    /// See ``Fencer/setSuspending(until:)``.
+    func setSuspending(until moment: Moment?) { state.withLock { $0.fencer?.setSuspending(until: moment) } }
+
     /// Sets the postmaster that the fencer kills when the lease expires. Call this as soon as a postmaster is started
     /// or found.
     func setPostmaster(_ server: ProcessHandle) {
