@@ -9,11 +9,19 @@ from lab import ROOT
 from soak.cluster_setup import PATRONI, TESTED, Setup
 from soak.comparison import Comparison
 from soak.differences import find_differences
-from soak.history import ROWS, SEALED_FAILOVER, Event, Finding, History, Term, Write
+from soak.history import ROWS, SEALED_FAILOVER, Event, Finding, History, Span, Term, Write
 from soak.outcome import EpisodeFigures, Outcome
 from soak.plan import Plan
 from soak.programs import Programs
-from soak.safeguards import SAFEGUARDS, SEALED_LOSS, STRICT_PLACEHOLDER, downtime_by_safeguard, wildcard_seconds
+from soak.safeguards import (
+    ASYNCHRONOUS_LOSS,
+    CLONE_PRECHECK,
+    SAFEGUARDS,
+    SEALED_LOSS,
+    STRICT_PLACEHOLDER,
+    downtime_by_safeguard,
+    wildcard_seconds,
+)
 
 
 def outcome(*kinds, downtime=0, safeguards=None):
@@ -60,6 +68,17 @@ class DifferenceTests(unittest.TestCase):
         tested.findings[1].excuse = SEALED_LOSS
         self.assertEqual(unexplained(tested, outcome()), [])
 
+    def test_an_asynchronous_loss_is_explained_if_patroni_deleted_its_failover_candidate(self):
+        def compare(ours='not removing the data directory', theirs='Success', downtime=50, excuse=ASYNCHRONOUS_LOSS):
+            tested, patroni = outcome('lost-commits', downtime=8), outcome(downtime=downtime)
+            tested.findings[0].excuse = excuse
+            tested.spans, patroni.spans = ([Span('reinit', '', 1, 0, outcome=text)] for text in (ours, theirs))
+            return unexplained(tested, patroni)
+
+        self.assertEqual(compare(), [])
+        for change in ({'ours': 'Success'}, {'theirs': 'Failed'}, {'downtime': 12}, {'excuse': ''}):
+            self.assertEqual(compare(**change), ['lost commits'], change)
+
     def test_the_wildcard_explains_only_the_time_in_which_it_confirmed_commits(self):
         writes = [Write(ROWS, 0, time, time, Term('a', 1, ''), '*' if time <= 20 else 'b') for time in range(60)]
         patroni = outcome()
@@ -70,7 +89,8 @@ class DifferenceTests(unittest.TestCase):
     def test_every_safeguard_has_a_row_in_the_table(self):
         table = (ROOT / 'docs/dev/safeguards.md').read_text()
         self.assertEqual(
-            [name for name in [*SAFEGUARDS, SEALED_FAILOVER, STRICT_PLACEHOLDER] if f'\n| **{name}**' not in table], []
+            [name for name in [*SAFEGUARDS, CLONE_PRECHECK, SEALED_FAILOVER, STRICT_PLACEHOLDER] if f'\n| **{name}**' not in table],
+            [],
         )
 
 

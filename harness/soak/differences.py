@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from .history import SEALED_FAILOVER
 from .outcome import Outcome
-from .safeguards import SEALED_LOSS, STRICT_PLACEHOLDER
+from .safeguards import ASYNCHRONOUS_LOSS, CLONE_PRECHECK, SEALED_LOSS, STRICT_PLACEHOLDER
 
 SPLIT_BRAIN, LOSS, LOCAL_LOSS, OPERATOR, DOWNTIME = 'split-brain', 'lost commits', 'lost local commits', 'operator', 'downtime'
 # The findings that count as each kind of difference, whether or not the manual allows them.
@@ -53,6 +53,19 @@ def _harm(tested: Outcome, patroni: Outcome, episode: int, kind: str) -> str:
     return next((f'Patroni {text}' for text in worse), '')
 
 
+def _has_kept_failover_candidate(tested: Outcome, patroni: Outcome, episode: int) -> bool:
+    """Whether the build refused a reinitialization that Patroni accepted, and Patroni then remained without a primary."""
+
+    def has_reinit(outcome: Outcome, text: str) -> bool:
+        return any(span.episode == episode and span.action == 'reinit' and text in span.outcome for span in outcome.spans)
+
+    return (
+        has_reinit(tested, 'not removing the data directory')
+        and has_reinit(patroni, 'Success')
+        and _is_clearly_longer(patroni.episodes[episode - 1].downtime, tested.episodes[episode - 1].downtime)
+    )
+
+
 def find_differences(tested: Outcome, patroni: Outcome) -> Iterator[Difference]:
     """Compare two runs of one plan, in the episodes that both have reached."""
     for episode, (figures, reference) in enumerate(zip(tested.episodes, patroni.episodes), 1):
@@ -60,8 +73,11 @@ def find_differences(tested: Outcome, patroni: Outcome) -> Iterator[Difference]:
             count, others = _count(tested, episode, *names), _count(patroni, episode, *names)
             if count > others * COUNT_FACTOR:
                 explanation = _harm(tested, patroni, episode, kind)
-                if all(one.excuse == SEALED_LOSS for one in tested.findings if one.episode == episode and one.kind in names):
+                excuses = {one.excuse for one in tested.findings if one.episode == episode and one.kind in names}
+                if excuses == {SEALED_LOSS}:
                     explanation = explanation or f'safeguard {SEALED_FAILOVER}'
+                if excuses == {ASYNCHRONOUS_LOSS} and _has_kept_failover_candidate(tested, patroni, episode):
+                    explanation = explanation or f'safeguard {CLONE_PRECHECK}'
                 yield Difference(tested.seed, episode, kind, f'{count} against {others or "none"}', explanation)
         if _is_clearly_longer(figures.downtime, reference.downtime):
             explanation = _harm(tested, patroni, episode, DOWNTIME)

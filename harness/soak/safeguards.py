@@ -9,6 +9,8 @@ from .cluster_setup import Setup
 from .history import MINIMUM_GAP, ROWS, History
 
 STRICT_PLACEHOLDER = 'strict-placeholder'
+CLONE_PRECHECK = 'clone-precheck'
+ASYNCHRONOUS_LOSS = 'an asynchronous commit before a failure of its primary'
 # The excuse of a loss that the row sealed-failover explains.
 SEALED_LOSS = 'an asynchronous commit before a sealed failover'
 

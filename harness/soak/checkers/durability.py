@@ -7,14 +7,13 @@ from lab.wait import poll
 from ..cluster_setup import Setup
 from ..history import LOCAL_ROWS, ROWS, SEALED_FAILOVER, Span, Term, Write
 from ..node import Node
-from ..safeguards import SEALED_LOSS
+from ..safeguards import ASYNCHRONOUS_LOSS, SEALED_LOSS
 from ..system import System
 from ..tolerance import DCS_FAULTS, is_harmless
 from .base import Checker, Period
 
 # In a healthy cluster, a commit reaches every replica within this many seconds.
 REPLICATION_TIME = 5
-ASYNCHRONOUS_LOSS = 'an asynchronous commit before a failure of its primary'
 
 
 def _is_forced(failover: Span, write: Write, survivor: Write, period: Period, timeout: float) -> bool:
