@@ -110,11 +110,14 @@ enum MessageAllowlist {
 
     /// In `shape`, `d` stands for a decimal digit and `x` for a hexadecimal one.
     static func hasShape(_ word: String, _ shape: String) -> Bool {
-        word.count == shape.count
-            && zip(word, shape).allSatisfy { character, wanted in
-                wanted == "d"
-                    ? ("0"..."9").contains(character) : wanted == "x" ? character.isHexDigit : character == wanted
+        guard word.count == shape.count else { return false }
+        return zip(word, shape).allSatisfy { (character: Character, wanted: Character) -> Bool in
+            switch wanted {
+            case "d": ("0"..."9").contains(character)
+            case "x": character.isHexDigit
+            default: character == wanted
             }
+        }
     }
 
     /// The causes of failed system calls and connections. The longest comes first, because one can contain another.
