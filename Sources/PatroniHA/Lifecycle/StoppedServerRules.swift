@@ -24,11 +24,12 @@ enum StoppedServerRules {
                 "paused-leader",
                 """
                 In maintenance mode, the agent releases the leader lock if PostgreSQL is stopped on the leader. The \
-                agent keeps the lock if the cluster is being converted to a standby cluster (HA-032, HA-174).
+                agent keeps the lock if the cluster is being converted to a standby cluster, or if the standby leader \
+                has just been reinitialized (HA-032, HA-174).
                 """
             ) { situation in
                 guard situation.isPaused, situation.holdsLeaderLock, !situation.hasPerformed(.releaseLeaderLock),
-                    !(situation.isStandbyCluster && situation.ruleState.role == .demoted)
+                    !(situation.isStandbyCluster && startsInMaintenanceMode(situation))
                 else { return nil }
                 return .act(.releaseLeaderLock, because: .releasedLockBecauseNotRunning)
             },
@@ -39,8 +40,7 @@ enum StoppedServerRules {
                 that was stopped for a switchover, a manual failover or a reinitialization (HA-032, HA-167, HA-250).
                 """
             ) { situation in
-                situation.isPaused && situation.ruleState.role != .demoted
-                    && situation.ruleState.cloneJobAwaitingFirstStart == nil
+                situation.isPaused && !startsInMaintenanceMode(situation)
                     ? .endCycle(
                         situation.hasPerformed(.releaseLeaderLock)
                             ? .releasedLockBecauseNotRunning : .notRunningWhilePaused) : nil
@@ -190,5 +190,10 @@ enum StoppedServerRules {
     /// available source, even in maintenance mode.
     private static func upstreamInLeaderlessStandbyCluster(_ situation: Situation) -> FollowTarget {
         situation.observation.tags.isArchiveOnly ? .nobody : .remote
+    }
+
+    /// Whether the start of PostgreSQL completes an operator's request.
+    private static func startsInMaintenanceMode(_ situation: Situation) -> Bool {
+        situation.ruleState.role == .demoted || situation.ruleState.cloneJobAwaitingFirstStart != nil
     }
 }

@@ -65,10 +65,12 @@ enum DecisionInvariants {
                 cycle.observation.hasPendingPromotionRequest == true && !cycle.observation.server.isPrimary
             case .demote(.immediate), .demote(.immediateWithoutLock): cycle.observation.postgresSuspendedSince != nil
             // These jobs are part of an operator's request. A switchover ends with the old primary as a replica,
-            // rewound if necessary (HA-032). A reinitialization ends with a running replica, and demote-cluster with a
+            // rewound if necessary (HA-032). A reinitialization ends with a running server, and demote-cluster with a
             // standby leader.
             case .start(.primary): cycle.ruleState.isSwitchoverCancelled == true
-            case .start(.standbyLeader): cycle.ruleState.role == .demoted
+            case .start(.standbyLeader):
+                (cycle.ruleState.role == .demoted || cycle.ruleState.cloneJobAwaitingFirstStart != nil)
+                    && !cycle.facts.performedActions.contains(.releaseLeaderLock)
             case .start(.standby): cycle.ruleState.role == .demoted || cycle.ruleState.cloneJobAwaitingFirstStart != nil
             case .activateRestoredData: cycle.observation.server == .stopped
             case .rewind: cycle.ruleState.role == .demoted

@@ -155,6 +155,8 @@ enum RegressionSeeds {
         SimulationID(seed: 10_009_622, mode: .mixedInShorterTime),
         // A leader that resumed after a takeover wrote its name into the new leader's successor list.
         SimulationID(seed: 30, mode: .asyncSealedFailover),
+        // In maintenance mode, a reinitialized standby leader released the leader lock, and then started as the leader.
+        SimulationID(seed: 10_010_579, mode: .mixedInShorterTime),
         // A manual failover promoted a member outside /failsafe while the primary continued without the DCS.
         SimulationID(seed: 10_016_105, mode: .mixedInShorterTime),
         // Past bug: a replaced primary acquired the free leader lock after synchronous mode was disabled, and then
