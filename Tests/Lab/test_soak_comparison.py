@@ -69,14 +69,14 @@ class DifferenceTests(unittest.TestCase):
         self.assertEqual(unexplained(tested, outcome()), [])
 
     def test_an_asynchronous_loss_is_explained_if_patroni_deleted_its_failover_candidate(self):
-        def compare(ours='not removing the data directory', theirs='Success', downtime=50, excuse=ASYNCHRONOUS_LOSS):
-            tested, patroni = outcome('lost-commits', downtime=8), outcome(downtime=downtime)
-            tested.findings[0].excuse = excuse
+        def compare(ours='not removing the data directory', theirs='Success', downtime=50, excuse=ASYNCHRONOUS_LOSS, kinds=()):
+            tested, patroni = outcome('lost-commits', downtime=8), outcome(*kinds, downtime=downtime)
+            tested.findings[0].excuse, tested.findings[0].count = excuse, 100
             tested.spans, patroni.spans = ([Span('reinit', '', 1, 0, outcome=text)] for text in (ours, theirs))
             return unexplained(tested, patroni)
 
         self.assertEqual(compare(), [])
-        for change in ({'ours': 'Success'}, {'theirs': 'Failed'}, {'downtime': 12}, {'excuse': ''}):
+        for change in ({'ours': 'Success'}, {'theirs': 'Failed'}, {'downtime': 12}, {'excuse': ''}, {'kinds': ['lost-commits']}):
             self.assertEqual(compare(**change), ['lost commits'], change)
 
     def test_the_wildcard_explains_only_the_time_in_which_it_confirmed_commits(self):

@@ -54,7 +54,7 @@ def _harm(tested: Outcome, patroni: Outcome, episode: int, kind: str) -> str:
 
 
 def _has_kept_failover_candidate(tested: Outcome, patroni: Outcome, episode: int) -> bool:
-    """Whether the build refused a reinitialization that Patroni accepted, and Patroni then remained without a primary."""
+    """Whether the build refused a reinitialization that Patroni accepted, and Patroni had clearly more downtime."""
 
     def has_reinit(outcome: Outcome, text: str) -> bool:
         return any(span.episode == episode and span.action == 'reinit' and text in span.outcome for span in outcome.spans)
@@ -76,7 +76,7 @@ def find_differences(tested: Outcome, patroni: Outcome) -> Iterator[Difference]:
                 excuses = {one.excuse for one in tested.findings if one.episode == episode and one.kind in names}
                 if excuses == {SEALED_LOSS}:
                     explanation = explanation or f'safeguard {SEALED_FAILOVER}'
-                if excuses == {ASYNCHRONOUS_LOSS} and _has_kept_failover_candidate(tested, patroni, episode):
+                if excuses == {ASYNCHRONOUS_LOSS} and not others and _has_kept_failover_candidate(tested, patroni, episode):
                     explanation = explanation or f'safeguard {CLONE_PRECHECK}'
                 yield Difference(tested.seed, episode, kind, f'{count} against {others or "none"}', explanation)
         if _is_clearly_longer(figures.downtime, reference.downtime):
