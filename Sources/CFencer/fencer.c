@@ -81,6 +81,7 @@ struct cfencer_page {
     char stat[8], command[8], session_title[16];
     // The kernel's page size, which is up to 64 kB on arm64.
     uint64_t memory_page_bytes;
+    // The end of the wait for a suspension that the agent has begun, or 0.
     int64_t suspending_until;
 };
 
@@ -422,6 +423,8 @@ FENCER void stop_children(struct cfencer_page *page, long proc_fd, long postmast
 FENCER int complete_suspension(struct cfencer_page *page, int64_t *completed) {
     int64_t until = __atomic_load_n(&page->suspending_until, __ATOMIC_SEQ_CST);
     if (until <= now()) return 0;
+    // Only the agent blocks file writes. Without that, a backend could commit after a SIGCONT.
+    if (raw_syscall(SYS_getppid, 0, 0, 0, 0, 0) != page->agent) return 0;
     long proc_fd = raw_syscall(SYS_openat, AT_FDCWD, (long)page->proc, O_RDONLY | O_DIRECTORY, 0, 0);
     if (proc_fd < 0) return 0;
     long postmaster = registered_postmaster(page, proc_fd);

@@ -152,7 +152,7 @@ import Testing
         #expect(await process.waitForExit(by: time.now + .seconds(30)))
     }
 
-    enum SuspensionEnd: CaseIterable { case deadlinePostponed, timedOut, withdrawn, postmasterResumed }
+    enum SuspensionEnd: CaseIterable { case deadlinePostponed, timedOut, withdrawn, postmasterResumed, agentExited }
 
     @Test(arguments: SuspensionEnd.allCases)
     func `a suspension that is incomplete at the deadline is completed`(end: SuspensionEnd) async throws {
@@ -185,8 +185,21 @@ import Testing
         case .timedOut: fencer.setSuspending(until: time.now + .milliseconds(100))
         case .withdrawn: fencer.setSuspending(until: nil)
         case .postmasterResumed: _ = try postmaster.send(SIGCONT)
+        case .agentExited: try simulateAgentExit(of: fencer)
         }
         for process in processes { #expect(await process.waitForExit(by: time.now + .seconds(30))) }
+    }
+
+    /// Clears `cfencer_page.agent`. As after an exit of the agent, it then differs from the fencer's parent PID.
+    private func simulateAgentExit(of fencer: Fencer) throws {
+        let page = open("/proc/\(fencer.pid)/fd/3", O_RDWR | O_CLOEXEC)
+        defer { close(page) }
+        let offset = 72
+        var agent: Int32 = 0
+        _ = pread(page, &agent, 4, offset)
+        try #require(agent == getpid())
+        agent = 0
+        _ = pwrite(page, &agent, 4, offset)
     }
 
     /// A server that has another name, works in another place, and has two children.
