@@ -23,13 +23,13 @@ extension Postmaster {
 
     /// Sends SIGSTOP to every process. It does not wait for the children to stop, because a process with a pending
     /// SIGSTOP cannot return from its system call.
-    private func sendStopSignals(_ time: any TimeSource) async {
+    private func sendStopSignals(stopTimeout: Duration, _ time: any TimeSource) async {
         _ = try? process.send(SIGSTOP)
         if await stopChildrenOnce() { return }
         // A scan of all processes is slow on a busy host, so only the postmaster is polled.
         let pid = pid
-        for _ in 0..<Self.signalAttempts {
-            if await offPool({ Self.hasStopped(pid) }) { break }
+        let deadline = time.now + stopTimeout
+        while time.now < deadline, await !offPool({ Self.hasStopped(pid) }) {
             await time.sleep(until: time.now + .milliseconds(5))
         }
         _ = await stopChildrenOnce()
@@ -46,12 +46,19 @@ extension Postmaster {
     }
 
     private static func hasStopped(_ pid: Int32) -> Bool {
-        ProcessTable.entry(pid).map { $0.isSuspended || !$0.isAlive } ?? true
+        // A stopped process has the state "t" if it is being traced, for example by strace.
+        ProcessTable.entry(pid).map { $0.isSuspended || $0.state == "t" || !$0.isAlive } ?? true
     }
 
-    /// Suspends every process. `onSignalled` runs before the wait for the processes to stop.
-    package func suspend(time: any TimeSource = SystemClock(), onSignalled: @Sendable () async -> Void = {}) async {
-        await sendStopSignals(time)
+    /// Suspends every process. `onSignalled` runs before the wait for the children to stop.
+    ///
+    /// `stopTimeout` limits the wait for the postmaster to stop. It must outlast the fencing deadline, which the caller
+    /// postpones afterwards, so that a postmaster that can still create a backend is fenced.
+    package func suspend(
+        time: any TimeSource = SystemClock(), stopTimeout: Duration = .seconds(1),
+        onSignalled: @Sendable () async -> Void = {}
+    ) async {
+        await sendStopSignals(stopTimeout: stopTimeout, time)
         await onSignalled()
         await signalChildren(SIGSTOP, before: nil, time)
         let process = process
