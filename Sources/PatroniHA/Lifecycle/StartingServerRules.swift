@@ -17,8 +17,8 @@ enum StartingServerRules {
             Rule(
                 "another-leader",
                 """
-                If a replica is starting with the wrong upstream server, the agent restarts it with the correct one, \
-                because the replica might need WAL from the leader to finish starting (HA-152).
+                If a replica or standby leader is starting with the wrong upstream server, the agent restarts it with \
+                the correct one, whose WAL it might need to finish starting (HA-152).
                 """
             ) { situation in
                 let desired = UpstreamTimelineCheck.upstreamAtStartup(

@@ -123,6 +123,7 @@ final class PostgresLifecycle {
             syncPlanner.beginStandbyReconnectGracePeriod()
         }
         if isLeader { citusWorker.notifyCoordinator(.afterPromote) }
+        divergence.recordServerStart()
         walReceiver.recordServerStart()
         await callbacks.didRestart(as: role)
     }
@@ -132,6 +133,7 @@ final class PostgresLifecycle {
         try await replication.follow(cluster.upstream(for: target, settings), restart: restart)
         walReceiver.recordUpstreamChange()
         if restart {
+            divergence.recordServerStart()
             await callbacks.didRestart(as: ruleState.role)
         } else {
             await callbacks.didReload(as: ruleState.role)

@@ -32,4 +32,18 @@ import Testing
         #expect(await !node.server.followsRemote)
         await node.store.close()
     }
+
+    @Test func `a restart after a rewind counts as the first start`() async throws {
+        let rig = try await Rig()
+        let node = try await rig.node("alpha", dcs: #", "standby_cluster": {"host": "elsewhere"}"#)
+        let loop = node.components()
+        loop.state.cluster.recordRead(try await rig.cluster(), at: rig.time.wallTime)
+        #expect(try await loop.operations.divergenceResolver.rewind(from: .remote) == .succeeded)
+        try await loop.operations.postgresLifecycle.restart(timeout: nil)
+
+        await node.server.crash()
+        try await loop.operations.postgresLifecycle.start(.standby(.nobody))
+        #expect(await !node.server.followsRemote)
+        await node.store.close()
+    }
 }
