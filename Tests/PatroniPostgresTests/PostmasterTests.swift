@@ -49,7 +49,7 @@ import Testing
         }
     }
 
-    @Test func `a suspension is not reported while the postmaster is still creating a process`() async throws {
+    @Test func `a suspension waits for a postmaster that is creating a process`() async throws {
         let directory = try TemporaryDirectory()
         // posix_spawn does not return, even for SIGSTOP, while its child waits for a writer of the FIFO.
         let script = """
@@ -60,7 +60,8 @@ import Testing
             """
         let python = try #require(SystemInfo.findExecutable("python3"))
         let fifo = "\(directory.path)/fifo"
-        let process = try DetachedProcess.start(python, ["-c", script, fifo], environment: EnvironmentVariables.current)
+        let process = try DetachedProcess.start(
+            python, ["-c", script, fifo], environment: EnvironmentVariables.current)
         defer { _ = try? process.send(SIGKILL) }
         let child = try await eventually("the child exists") { () -> ProcessHandle? in
             guard FileReading.exists(FilePath(fifo)) else { return nil }
