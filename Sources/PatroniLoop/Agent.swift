@@ -120,11 +120,15 @@ package actor Agent {
 
     /// Returns false if a restart is already scheduled.
     package func scheduleRestart(_ request: RestartRequest, at time: ScheduledTime) -> Bool {
-        loop.control.requestExecutor.scheduleRestart(request, at: time)
+        defer { loop.status.statusBoard.publishSnapshot() }
+        return loop.control.requestExecutor.scheduleRestart(request, at: time)
     }
 
     /// Returns false if no restart is scheduled.
-    func cancelScheduledRestart() -> Bool { loop.state.requests.cancelScheduledRestart() }
+    func cancelScheduledRestart() -> Bool {
+        defer { loop.status.statusBoard.publishSnapshot() }
+        return loop.state.requests.cancelScheduledRestart()
+    }
 
     /// Returns why a reinitialization must not delete this member's data, or nil if it is safe.
     func reasonToKeepData(_ request: ReinitRequest) async -> String? {

@@ -134,6 +134,16 @@ import Testing
         await alpha.store.close()
     }
 
+    @Test func `the status shows a change of the scheduled restart before the next cycle`() async throws {
+        let rig = try await Rig()
+        let alpha = try await rig.member("alpha")
+        #expect(await alpha.agent.scheduleRestart(RestartRequest(), at: ScheduledTime(rig.time.wallTime)))
+        #expect(alpha.agent.ports.status.current.scheduledRestart != nil)
+        #expect(await alpha.agent.cancelScheduledRestart())
+        #expect(alpha.agent.ports.status.current.scheduledRestart == nil)
+        await alpha.store.close()
+    }
+
     @Test func `the restore of a backup is told apart from a new database`() async throws {
         let rig = try await Rig()
         let alpha = try await rig.member("alpha", bootstrap: #", "method": "restore", "restore": {"command": "x"}"#)
