@@ -50,32 +50,33 @@ import Testing
     }
 
     @Test func `a suspension waits for a postmaster that is creating a process`() async throws {
-        let directory = try TemporaryDirectory()
-        // posix_spawn does not return, even for SIGSTOP, while its child waits for a writer of the FIFO.
-        let script = """
-            import os, sys, time
-            os.mkfifo(sys.argv[1])
-            os.posix_spawn("/bin/true", ["true"], {}, file_actions=[(os.POSIX_SPAWN_OPEN, 0, sys.argv[1], 0, 0)])
-            time.sleep(600)
-            """
-        let python = try #require(SystemInfo.findExecutable("python3"))
-        let fifo = "\(directory.path)/fifo"
-        let process = try DetachedProcess.start(
-            python, ["-c", script, fifo], environment: EnvironmentVariables.current)
-        defer { _ = try? process.send(SIGKILL) }
-        let child = try await eventually("the child exists") { () -> ProcessHandle? in
-            guard FileReading.exists(FilePath(fifo)) else { return nil }
-            return ProcessTable.children(of: process.pid).first.flatMap { ProcessHandle(pid: $0.pid) }
-        }
-        let postmaster = Postmaster(dataDirectory: FilePath(directory.path), process: process, time: time)
-        let suspension = Task {
-            await postmaster.suspend(stopTimeout: .seconds(600)) {
-                #expect(ProcessTable.entry(process.pid)?.isSuspended == true)
+        try await withServer { server in
+            // posix_spawn does not return, even for SIGSTOP, while its child waits for a writer of the FIFO.
+            let script = """
+                import os, sys, time
+                os.mkfifo(sys.argv[1])
+                os.posix_spawn("/bin/true", ["true"], {}, file_actions=[(os.POSIX_SPAWN_OPEN, 0, sys.argv[1], 0, 0)])
+                time.sleep(600)
+                """
+            let python = try #require(SystemInfo.findExecutable("python3"))
+            let fifo = "\(server.directory)/fifo"
+            let process = try DetachedProcess.start(
+                python, ["-c", script, fifo], environment: EnvironmentVariables.current)
+            defer { _ = try? process.send(SIGKILL) }
+            let child = try await eventually("the child exists") { () -> ProcessHandle? in
+                guard FileReading.exists(FilePath(fifo)) else { return nil }
+                return ProcessTable.children(of: process.pid).first.flatMap { ProcessHandle(pid: $0.pid) }
             }
+            let postmaster = Postmaster(dataDirectory: FilePath(server.directory), process: process, time: time)
+            let suspension = Task {
+                await postmaster.suspend(stopTimeout: .seconds(600)) {
+                    #expect(ProcessTable.entry(process.pid)?.isSuspended == true)
+                }
+            }
+            await time.sleep(until: time.now + .seconds(2))
+            _ = try child.send(SIGKILL)
+            await suspension.value
         }
-        await time.sleep(until: time.now + .seconds(2))
-        _ = try child.send(SIGKILL)
-        await suspension.value
     }
 
     @Test func `PostgreSQL does not see our settings`() {
