@@ -23,13 +23,10 @@ extension KubernetesDCS: CitusGroupReader {
         var part = cluster
         part.citusGroup = group
         let names = KubernetesNames(part, settings: settings)
-        var leaders = leadersByCitusGroup[group] ?? (ObservedLeader(), ObservedLeader())
-        leaders.lock.observe(cached(names.mainLock)?.annotations ?? [:], at: time.now)
-        leaders.older.observe(names.legacyLock.flatMap(cached)?.annotations ?? [:], at: time.now)
+        var leaders = leadersByCitusGroup[group] ?? ObservedLeaderLock()
+        leaders.main.observe(cached(names.mainLock)?.annotations ?? [:], at: time.now)
+        leaders.legacy.observe(names.legacyLock.flatMap(cached)?.annotations ?? [:], at: time.now)
         leadersByCitusGroup[group] = leaders
-        return cachedSnapshot(
-            names,
-            leader: leaders.lock.holder(at: time.now, ttl: timings.ttl)
-                ?? leaders.older.holder(at: time.now, ttl: timings.ttl))
+        return cachedSnapshot(names, leader: leaders.holders(at: time.now, ttl: timings.ttl).first)
     }
 }

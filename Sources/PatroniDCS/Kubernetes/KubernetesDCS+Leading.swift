@@ -66,11 +66,7 @@ extension KubernetesDCS {
             let outcome = await claimLockObject(older, claim, with: report, by: deadline)
             guard outcome.isHeld else { return outcome }
         }
-        // During a migration, the Lease might not exist yet, so acquire it instead of renewing it. This is safe,
-        // because this member has just renewed the legacy lock and is therefore the leader.
-        let outcome = await claimLockObject(
-            names.mainLock, names.legacyLock != nil && claim == .renewal ? .acquisitionIfFree : claim, with: report,
-            by: deadline)
+        let outcome = await claimLockObject(names.mainLock, claim, with: report, by: deadline)
         if outcome.isHeld { updateEndpointSlicesIfNeeded() } else { forgetLastEndpointSliceWrite() }
         return outcome
     }
@@ -84,11 +80,14 @@ extension KubernetesDCS {
         var other: String?
         let outcome = await readModifyWrite(lock, by: deadline) { current, isOwnWrite in
             if isOwnWrite { return .finish(.written(nil)) }
-            other = claim.canTakeLock(from: lockHolder) || lockHolder == member.text ? nil : lockHolder
-            if other != nil { return .finish(.conflict) }
-            if claim == .renewal, current.flatMap({ LeaderRecord($0.annotations).leader }) != member.text {
-                return .finish(.conflict)
+            other = observedLock.holders(at: time.now, ttl: timings.ttl).first {
+                $0 != member.text && !claim.canTakeLock(from: $0)
             }
+            if other != nil { return .finish(.conflict) }
+            let record = LeaderRecord(current?.annotations ?? [:])
+            // This member has just renewed the legacy lock, and no other member has ever held the Lease.
+            let startsMigration = names.legacyLock != nil && lock == names.mainLock && record.isUnused
+            if claim == .renewal, record.leader != member.text, !startsMigration { return .finish(.conflict) }
             var write = leaderRecordWrite(lock, over: current)
             write.annotations += report
             write.retriesIfForbidden = true

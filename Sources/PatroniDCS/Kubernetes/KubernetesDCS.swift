@@ -30,12 +30,9 @@ actor KubernetesDCS: DCSClient {
 
     var caches: [KubernetesResource: KubernetesCache] = [:]
     var watches: [KubernetesResource: KubernetesWatchState] = [:]
-    var observedLeader = ObservedLeader()
-    /// The holder of the legacy lock object (a ConfigMap or Endpoints). During a migration to a Lease, the leader holds
-    /// both that object and the Lease.
-    var observedLegacyLockLeader = ObservedLeader()
+    var observedLock = ObservedLeaderLock()
     /// The leader of each Citus group. Used only by the client that reads all groups.
-    var leadersByCitusGroup: [Int: (lock: ObservedLeader, older: ObservedLeader)] = [:]
+    var leadersByCitusGroup: [Int: ObservedLeaderLock] = [:]
     /// The addresses in the EndpointSlices, and when they were last written or checked. It is nil if they have not been
     /// written since this member became the leader.
     var lastEndpointSliceWrite: (addresses: [String], at: Moment)?
@@ -121,18 +118,8 @@ actor KubernetesDCS: DCSClient {
     var cachedLockObject: KubernetesObject? { cached(names.mainLock) }
     var cachedLegacyLockObject: KubernetesObject? { names.legacyLock.flatMap(cached) }
 
-    /// The holder of the leader lock, or nil if the lock is free or has expired on the local clock. During a migration
-    /// to a Lease, a member that holds either lock object counts as the holder.
-    var lockHolder: String? {
-        observedLeader.holder(at: time.now, ttl: timings.ttl)
-            ?? observedLegacyLockLeader.holder(at: time.now, ttl: timings.ttl)
-    }
-
-    /// The time at which the leader lock expires. If there are two lock objects, this is the later expiry.
-    private var latestLockExpiry: Moment? {
-        [observedLeader.expiry(ttl: timings.ttl), observedLegacyLockLeader.expiry(ttl: timings.ttl)].compactMap { $0 }
-            .max()
-    }
+    /// The holder of the leader lock, or nil if the lock is free or has expired on the local clock.
+    var lockHolder: String? { observedLock.holder(for: member.text, at: time.now, ttl: timings.ttl) }
 
     /// Caches an object that the server has just reported.
     func updateCache(_ object: KubernetesObject, as resource: KubernetesResource) {
@@ -156,12 +143,12 @@ actor KubernetesDCS: DCSClient {
     /// Updates the observed leader and reports the changes after a cache has changed.
     func processCacheChanges() {
         if let cachedLockObject {
-            observedLeader.observe(cachedLockObject.annotations, at: time.now)
+            observedLock.main.observe(cachedLockObject.annotations, at: time.now)
         } else if caches[names.lockResource]?.isPopulated == true {
-            observedLeader = ObservedLeader()
+            observedLock.main = ObservedLeader()
         }
         if let cachedLegacyLockObject {
-            observedLegacyLockLeader.observe(cachedLegacyLockObject.annotations, at: time.now)
+            observedLock.legacy.observe(cachedLegacyLockObject.annotations, at: time.now)
         }
         podLiveness.observe(caches[.pods]?.objects.values.map { $0 } ?? [], at: time.now)
         scheduleExpiryAlarm()
@@ -215,7 +202,7 @@ actor KubernetesDCS: DCSClient {
     }
 
     private func upcomingLockExpiry() -> Moment? {
-        latestLockExpiry.flatMap { $0 < time.now ? nil : $0 }
+        observedLock.expiry(ttl: timings.ttl).flatMap { $0 < time.now ? nil : $0 }
     }
 
     private func handleLockExpiry() {
