@@ -98,7 +98,7 @@ struct Scenario {
             all += [
                 .agentCrash(member), .agentFreeze(member), .serverCrash(member), .serverFreeze(member),
                 .nodeCrash(member), .nodeFreeze(member), .networkIsolation(member), .dcsPartition(member),
-                .peerPartition(member),
+                .peerPartition(member), .slowCrashRecovery(member, .seconds(120)),
                 .stalledDisk(member), .siteLoss(member), .sitePartition(member),
             ]
         }

@@ -145,6 +145,24 @@ extension IntegrationTests {
             }
         }
 
+        @Test func `the election does not wait for a primary that crashed in maintenance mode`() async throws {
+            var options = ClusterOptions()
+            options.postgres = ["recovery_conf: {restore_command: 'while test -e ../slow; do sleep 0.2; done; false'}"]
+            try await Self.withPair(options) { cluster, first, second in
+                try await Self.waitForRows(0, on: second)
+                _ = try await second.control("pause --wait")
+                try await Shell.check("touch \(first.folder)/slow")
+                try await first.killPostmaster(SIGQUIT)
+                try await Self.waitForLockExpiry(cluster)
+                _ = try await second.control("resume")
+
+                #expect(try await cluster.waitForLeader(within: .seconds(60)) === second)
+                try await second.sql("INSERT INTO t VALUES (1)")
+                try await Shell.check("rm \(first.folder)/slow")
+                try await Self.waitForRows(1, on: first)
+            }
+        }
+
         @Test func `a replica whose agent was restarted is not promoted beside an unfenced primary`() async throws {
             try await Self.withPair { cluster, first, second in
                 _ = try await second.control("pause --wait")

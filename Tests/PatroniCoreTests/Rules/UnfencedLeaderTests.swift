@@ -23,7 +23,27 @@ import Testing
         }
     }
 
+    static func resumed(leaderKey role: MemberRole, _ state: MemberState, isPaused: Bool = false) -> Observation {
+        resumed.cluster { $0.change("alpha") { ($0.role, $0.state, $0.isPaused) = (role, state, isPaused) } }
+    }
+
     static let rows: [Row] = [
+        Row(
+            "a former leader that its agent is starting as a replica is replaced",
+            resumed(leaderKey: .demoted, .starting), world: { $0.isFormerLeaderServerRunning = true },
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
+        Row(
+            "a member key from maintenance mode proves nothing", resumed(leaderKey: .demoted, .stopped, isPaused: true),
+            world: { $0.isFormerLeaderServerRunning = true }, fires: rule,
+            then: .settles(.formerLeaderRunsWithoutAgent("alpha"))),
+        Row(
+            "a member key from before the promotion proves nothing", resumed(leaderKey: .replica, .running),
+            world: { $0.isFormerLeaderServerRunning = true }, fires: rule,
+            then: .settles(.formerLeaderRunsWithoutAgent("alpha"))),
+        Row(
+            "a member key of a starting primary proves nothing", resumed(leaderKey: .primary, .starting),
+            world: { $0.isFormerLeaderServerRunning = true }, fires: rule,
+            then: .settles(.formerLeaderRunsWithoutAgent("alpha"))),
         Row(
             "a server that runs without its agent postpones the election", resumed,
             world: { $0.isFormerLeaderServerRunning = true }, fires: rule,
