@@ -87,6 +87,24 @@ import Testing
         await alpha.store.close()
     }
 
+    @Test func `a reinitialization that will wait for a short job is checked first`() async throws {
+        let rig = try await Rig()
+        let (alpha, beta) = (try await rig.member("alpha"), try await rig.member("beta"))
+        await alpha.server.place(.primary, control: .inProduction)
+        for _ in 1...3 { _ = await alpha.probe.runCycle() }
+        _ = await beta.probe.runCycle()
+        await beta.probe.cancelJob()
+        _ = try #require(await beta.probe.start(.checkDivergence(from: "alpha")))
+        _ = await alpha.probe.releaseLock()
+
+        for isForced in [true, false] {
+            let reason = await beta.agent.reasonToKeepData(ReinitRequest(isForced: isForced))
+            #expect(reason == "not removing the data directory: the cluster has no leader", "forced: \(isForced)")
+        }
+        await alpha.store.close()
+        await beta.store.close()
+    }
+
     @Test func `requests wait for the end of a turn`() async throws {
         let rig = try await Rig()
         let (alpha, beta) = (try await rig.member("alpha"), try await rig.member("beta"))

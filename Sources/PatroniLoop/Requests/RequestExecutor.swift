@@ -66,6 +66,12 @@ final class RequestExecutor {
     /// Returns why a reinitialization must not delete this member's data, or nil. The check runs before the job starts,
     /// so that the operator receives the reason in the response. The job repeats the check.
     func reasonToKeepData(_ request: ReinitRequest) async -> String? {
+        var request = request
+        switch jobs.current?.job {
+        // These jobs can end before the request leaves the queue, so they must not cause the check to be skipped.
+        case .start, .follow, .checkDivergence: request.isForced = true
+        default: break
+        }
         guard case .startJob(let job, _) = evaluate(request) else { return nil }
         return await jobDispatcher.reasonToKeepData(before: job, using: request.method)
     }
