@@ -7,8 +7,10 @@ import contextlib
 import json
 import random
 import statistics
+from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
 from pathlib import Path
+from typing import Any
 
 from lab import Failed
 from lab.kubernetes import pod_names
@@ -107,6 +109,48 @@ def standby_failure(run: Run, options: argparse.Namespace, generator: random.Ran
     return {'Trials': options.trials, 'Write downtime': _spread(downtimes), **_safety(run)}
 
 
+def reboot(run: Run, options: argparse.Namespace, generator: random.Random) -> Row:
+    """Apply one action to the primary once, and time the first commit after the hosts start. See `summarize_reboots`."""
+    _wait_for_successors(run)
+    # A cluster that has been running for a while has no unsynced configuration files.
+    for node in run.nodes:
+        node.disk.sync()
+    delay = generator.uniform(1, 1 + options.loop_wait)
+    period = _play(run, Step(options.action, options.seconds, delay=delay, seed=generator.randrange(1 << 30)))
+    old_term = run.history.writes_between(0, period.spans[0].start, ROWS)[-1].term
+    commits = [write for write in run.history.writes_between(period.start, period.end, ROWS) if write.term != old_term]
+    if not commits or not period.primary:
+        raise Failed(f'the action "{options.action}" did not restart or replace the primary')
+    return {
+        # A failover can finish while the old leader is still down.
+        'First commit': max(0, min(write.acknowledged for write in commits) - min(span.end for span in period.spans)),
+        'Write downtime': _downtime(run, period.spans[0].start, period.end),
+        'Leader': period.primary.name + (' (same)' if period.primary.name == old_term.member else ' (new)'),
+        **_safety(run),
+    }
+
+
+def summarize_reboots(rows: Sequence[dict[str, Any]]) -> list[Row]:
+    """Merge the trials of each case into one row, with the median and the range of each time."""
+
+    def median_and_range(values: Sequence[float]) -> str:
+        return f'{statistics.median(values):.1f} s ({min(values):.1f} to {max(values):.1f})'
+
+    keys, cases = ('DCS', 'Mode', 'Action', 'Product'), defaultdict(list)
+    for row in rows:
+        cases[tuple(row[key] for key in keys)].append(row)
+    return [
+        {
+            **dict(zip(keys, case, strict=True)),
+            'Trials': len(trials),
+            **{name: median_and_range([trial[name] for trial in trials]) for name in ('First commit', 'Write downtime')},
+            'Leader': ', '.join(f'{count} x {name}' for name, count in Counter(trial['Leader'] for trial in trials).items()),
+            **{name: sum(trial[name] for trial in trials) for name in ('Split-brain', 'Commits', 'Lost')},
+        }
+        for case, trials in cases.items()
+    ]
+
+
 def false_alarms(run: Run, options: argparse.Namespace, generator: random.Random) -> Row:
     """Restart replicas on a bad network. No member may be promoted."""
     history, network = run.history, run.cluster.network
@@ -182,6 +226,7 @@ def _crash(run: Run, leader: str) -> list[str]:
 BENCHMARKS: dict[str, Callable[[Run, argparse.Namespace, random.Random], Row]] = {
     'failover': failover,
     'standby-failure': standby_failure,
+    'reboot': reboot,
     'false-alarms': false_alarms,
     'forecasts': forecasts,
 }
@@ -207,5 +252,5 @@ def measure(options: argparse.Namespace, programs: Programs, directory: Path) ->
         finally:
             record(run, outcome, directory)
             outcome.save(directory)
-    action = {'Action': options.action} if options.benchmark in ('failover', 'standby-failure') else {}
+    action = {'Action': options.action} if options.benchmark in ('failover', 'standby-failure', 'reboot') else {}
     (directory / 'row.json').write_text(json.dumps({'DCS': options.dcs, 'Mode': options.mode, **action, **row}))

@@ -24,6 +24,7 @@ from lab import Failed, kubernetes
 from . import benchmarks, tables
 from .actions import ACTIONS
 from .campaign import describe, run_plans, run_processes
+from .cluster_setup import PATRONI, TESTED
 from .comparison import Comparison
 from .deployment import check_requirements
 from .outcome import FAILED, HARNESS_ERROR, INCOMPLETE, Outcome
@@ -151,11 +152,18 @@ def _benchmark(options: argparse.Namespace) -> int:
         kubernetes.install()
     shared = [
         f'--{name.replace("_", "-")}={getattr(options, name)}'
-        for name in ('trials', 'seconds', 'ttl', 'loop_wait', 'silence', 'writers', 'seed')
+        for name in ('trials', 'seconds', 'ttl', 'loop_wait', 'silence', 'writers')
     ]
-    commands = []
-    for dcs, mode, action in cases:
-        (directory := output / f'{dcs}-{mode}-{action}').mkdir(parents=True, exist_ok=True)
+    # Each trial of `reboot` has a cluster of its own, so that the products can alternate.
+    is_reboot, products = options.benchmark == 'reboot', {TESTED: programs}
+    if is_reboot and options.patroni:
+        products[PATRONI] = replace(programs, directories={TESTED: programs.directories[PATRONI]})
+    seeds = range(options.seed, options.seed + (options.trials if is_reboot else 1))
+    commands, labels = [], {}
+    for seed, (dcs, mode, action), product in itertools.product(seeds, cases, products):
+        directory = output / (f'{dcs}-{mode}-{action}' + (f'-{product}-{seed}' if is_reboot else ''))
+        directory.mkdir(parents=True, exist_ok=True)
+        labels[directory] = {'Product': product} if is_reboot else {}
         commands.append(
             (
                 directory,
@@ -167,8 +175,9 @@ def _benchmark(options: argparse.Namespace) -> int:
                     f'--dcs={dcs}',
                     f'--mode={mode}',
                     f'--action={action}',
+                    f'--seed={seed}',
                     *shared,
-                    *programs.arguments,
+                    *products[product].arguments,
                 ],
             )
         )
@@ -178,10 +187,10 @@ def _benchmark(options: argparse.Namespace) -> int:
             outcomes.append(Outcome(options.seed, '', errors=[(directory / 'harness.log').read_text()]))
         else:
             outcomes.append(Outcome.load(directory))
-            rows.append(json.loads((directory / 'row.json').read_text()))
+            rows.append(json.loads((directory / 'row.json').read_text()) | labels[directory])
         for problem in [*outcomes[-1].failures, *outcomes[-1].errors]:
             print(f'{directory}: {problem}')
-    if rows:
+    if rows := benchmarks.summarize_reboots(rows) if is_reboot else rows:
         print(tables.table(list(rows[0]), [list(row.values()) for row in rows]))
     return _exit_status(outcomes)
 
@@ -262,7 +271,11 @@ def _parser() -> argparse.ArgumentParser:
         'directories', type=Path, nargs='+'
     )
     benchmark = command('benchmark', _benchmark, 'measure one fault on a cluster per DCS, mode and action')
-    benchmark.add_argument('benchmark', choices=benchmarks.BENCHMARKS)
+    benchmark.add_argument(
+        'benchmark',
+        choices=benchmarks.BENCHMARKS,
+        help='reboot is for the actions power-loss and power-cut, and alternates between --build and --patroni',
+    )
     for name, choices, default in (
         ('dcs', ('etcd3', 'embedded', 'kubernetes'), 'etcd3'),
         ('mode', benchmarks.MODES, 'quorum'),

@@ -32,9 +32,9 @@ def _start_in_any_order(context: Context, stopped: Sequence[contextlib.ExitStack
         host.close()
 
 
-@action(FAULT, weight=2)
-def total_power_loss(context: Context) -> None:
-    """All members lose power at once, and possibly the DCS too."""
+@contextlib.contextmanager
+def _all_without_power(context: Context, dcs_probability: float) -> Iterator[list[contextlib.ExitStack]]:
+    """Provide one stack for each member and one for the DCS. Closing a stack starts its hosts."""
     nodes, commits_journal = context.roles, context.random.random() < 0.5
     with contextlib.ExitStack() as cleanup:
         stopped = [cleanup.enter_context(contextlib.ExitStack()) for _ in range(len(nodes) + 1)]
@@ -42,11 +42,25 @@ def total_power_loss(context: Context) -> None:
             stack.enter_context(context.part('power-loss')).affect(node)
             stack.enter_context(node.kept_down)
             stack.enter_context(node.isolated())
-        if context.random.random() < 0.5:
+        if context.random.random() < dcs_probability:
             stopped[-1].enter_context(_dcs_stopped(context))
         with ThreadPoolExecutor(len(nodes)) as pool:
             list(pool.map(lambda node: node.lose_power(commits_journal), nodes))
+        yield stopped
+
+
+@action(FAULT, weight=2)
+def total_power_loss(context: Context) -> None:
+    """All members lose power at once, and possibly the DCS too."""
+    with _all_without_power(context, dcs_probability=0.5) as stopped:
         _start_in_any_order(context, stopped)
+
+
+@action(FAULT, weight=0)
+def power_cut(context: Context) -> None:
+    """All members and the DCS lose power at once, and start together. The DCS keeps its data."""
+    with _all_without_power(context, dcs_probability=1):
+        context.wait()
 
 
 @action(FAULT, weight=2)
