@@ -62,10 +62,10 @@ struct Route: Sendable {
         // This route exists only for tests on Windows, which has no signals (API-178).
         Route("POST", "sigterm", .authorizedClients, .asynchronous(APIHandler.handleSigtermRequest)),
         Route("POST", "failsafe", .requestsFromLeader, .asynchronous(APIHandler.handleFailsafeRequest)),
-        // The Citus routes. Only the leader of the coordinator group acts on these requests (API-182). `/mpp` requires
-        // no authentication, as in Patroni (API-024).
+        // The Citus routes. Only the leader of the coordinator group acts on these requests (API-182). Unlike
+        // Patroni 4.1.5 (API-024), `/mpp` is protected too, because it changes a worker's address.
         Route("POST", "citus", .authorizedClients, .asynchronous(APIHandler.handleCitusWorkerNotification)),
-        Route("POST", "mpp", .anybody, .asynchronous(APIHandler.handleCitusWorkerNotification)),
+        Route("POST", "mpp", .authorizedClients, .asynchronous(APIHandler.handleCitusWorkerNotification)),
 
         // The following routes do not exist in Patroni.
         Route("GET", "why", .anybody, .asynchronous(APIHandler.whyPage)),
