@@ -83,6 +83,11 @@ struct cfencer_page {
     uint64_t memory_page_bytes;
     // The end of the wait for a suspension that the agent has begun, or 0.
     int64_t suspending_until;
+    // Whether the fencer has suspended PostgreSQL since the agent last reset this field.
+    int32_t has_suspended;
+    char local_client[8], wal_sender[16], wal_writer[16], background_writer[24];
+    // The types of the other processes that cannot commit, each terminated by a null byte. An empty string ends the list.
+    char auxiliary_types[160];
 };
 
 // ---- Code that runs in the fencer ----
@@ -380,15 +385,103 @@ FENCER void kill_all(struct cfencer_page *page, long proc_fd, long postmaster, l
     }
 }
 
-// Stops all PostgreSQL processes and then kills them. Without the stop, the postmaster would restart killed children,
-// and a surviving backend could finish a commit. The postmaster is killed last, because its children are identified by
-// its PID.
-FENCER void fence(struct cfencer_page *page) {
+// Sends signal `number` only to the children of the postmaster, because the agent resumes no other process.
+FENCER void signal_children(struct cfencer_page *page, long proc_fd, long postmaster, int number) {
+    struct listing listing;
+    struct process process;
+    const char *name;
+    list_processes(&listing, proc_fd);
+    for (long pid; (pid = next_process(&listing, proc_fd, &name)) > 0;)
+        if (find_process(page, proc_fd, name, &process) && process.parent == postmaster)
+            raw_syscall(SYS_kill, pid, number, 0, 0, 0);
+}
+
+FENCER int has_prefix(const char *text, const char *prefix) {
+    for (int i = 0; prefix[i]; i++)
+        if (text[i] != prefix[i]) return 0;
+    return 1;
+}
+
+// Returns whether the text contains "[local]" or a port as in "10.0.0.7(4711)". Only the title of a session does.
+FENCER int has_client_address(struct cfencer_page *page, const char *text) {
+    for (; *text; text++)
+        if (has_prefix(text, page->local_client) || (text[0] == '(' && text[1] >= '0' && text[1] <= '9')) return 1;
+    return 0;
+}
+
+// The kinds of children that a postmaster has.
+enum { HAS_WAL_WRITER = 1, HAS_BACKGROUND_WRITER = 2, HAS_AUXILIARY = 4, MIGHT_COMMIT = 8 };
+
+// Classifies a child by its title, such as "postgres: shop: checkpointer". An unknown type might commit. A child without
+// a title has not begun a session, and never does if the server is shutting down.
+FENCER int kind_of_child(struct cfencer_page *page, long proc_fd, const char *name) {
+    char title[512];
+    title[read_proc_file(proc_fd, name, page->command, title, sizeof title - 1)] = 0;
+    if (!has_prefix(title, page->session_title)) return 0;
+    const char *type = title;
+    for (const char *at = title; *at; at++)
+        if (at[0] == ':' && at[1] == ' ') type = at + 2;
+    if (has_prefix(type, page->wal_sender)) return HAS_AUXILIARY;
+    // The title of a session starts with its role, which can have any name.
+    if (has_client_address(page, type)) return MIGHT_COMMIT;
+    if (has_prefix(type, page->wal_writer)) return HAS_WAL_WRITER;
+    if (has_prefix(type, page->background_writer)) return HAS_BACKGROUND_WRITER;
+    for (const char *known = page->auxiliary_types; *known; known++) {
+        if (has_prefix(type, known)) return HAS_AUXILIARY;
+        while (*known) known++;
+    }
+    return MIGHT_COMMIT;
+}
+
+FENCER int kinds_of_children(struct cfencer_page *page, long proc_fd, long postmaster) {
+    struct listing listing;
+    struct process process;
+    const char *name;
+    int kinds = 0;
+    list_processes(&listing, proc_fd);
+    while (next_process(&listing, proc_fd, &name))
+        if (find_process(page, proc_fd, name, &process) && process.parent == postmaster)
+            kinds |= kind_of_child(page, proc_fd, name);
+    return kinds;
+}
+
+// A running primary has both writers, and a server in recovery has a startup process. A server that has neither is
+// shutting down, or is between a crash and its restart. The caller rules out that restart by sending SIGINT.
+FENCER int is_past_last_commit(int kinds) {
+    return (kinds & HAS_AUXILIARY) && !(kinds & MIGHT_COMMIT)
+        && !((kinds & HAS_WAL_WRITER) && (kinds & HAS_BACKGROUND_WRITER));
+}
+
+// Takes the mildest step that ends all commits. A server that can no longer commit completes its shutdown. A running
+// primary stays suspended if `may_suspend` is set and the agent is there to resume it. Any other server is killed.
+//
+// The processes are stopped first. Otherwise the postmaster would restart killed children, and a surviving backend could
+// finish a commit. The postmaster is killed last, because its children are identified by its PID.
+FENCER void fence(struct cfencer_page *page, int may_suspend) {
     long proc_fd = raw_syscall(SYS_openat, AT_FDCWD, (long)page->proc, O_RDONLY | O_DIRECTORY, 0, 0);
     if (proc_fd < 0) return;
     long postmaster = registered_postmaster(page, proc_fd);
     if (!postmaster) postmaster = unregistered_postmaster(page, proc_fd);
-    if (postmaster) raw_syscall(SYS_kill, postmaster, SIGSTOP, 0, 0, 0);
+    if (postmaster) {
+        raw_syscall(SYS_kill, postmaster, SIGSTOP, 0, 0, 0);
+        signal_children(page, proc_fd, postmaster, SIGSTOP);
+        int kinds = kinds_of_children(page, proc_fd, postmaster);
+        int is_spared = is_past_last_commit(kinds);
+        if (is_spared) {
+            raw_syscall(SYS_kill, postmaster, SIGINT, 0, 0, 0);
+            signal_children(page, proc_fd, postmaster, SIGCONT);
+            raw_syscall(SYS_kill, postmaster, SIGCONT, 0, 0, 0);
+        } else if (may_suspend && (kinds & HAS_WAL_WRITER) && raw_syscall(SYS_getppid, 0, 0, 0, 0, 0) == page->agent) {
+            // The first scan misses a child that the postmaster was creating.
+            signal_children(page, proc_fd, postmaster, SIGSTOP);
+            __atomic_store_n(&page->has_suspended, 1, __ATOMIC_SEQ_CST);
+            is_spared = 1;
+        }
+        if (is_spared) {
+            raw_syscall(SYS_close, proc_fd, 0, 0, 0, 0);
+            return;
+        }
+    }
     int killed = signal_all(page, proc_fd, SIGSTOP, postmaster, 0);
     if (postmaster) kill_all(page, proc_fd, postmaster, postmaster);
     kill_all(page, proc_fd, postmaster, 0);
@@ -407,17 +500,6 @@ FENCER void fence(struct cfencer_page *page) {
     raw_syscall(SYS_write, 2, (long)page->line, length, 0, 0);
 }
 
-// Sends SIGSTOP only to the children of the postmaster, because the agent resumes no other process.
-FENCER void stop_children(struct cfencer_page *page, long proc_fd, long postmaster) {
-    struct listing listing;
-    struct process process;
-    const char *name;
-    list_processes(&listing, proc_fd);
-    for (long pid; (pid = next_process(&listing, proc_fd, &name)) > 0;)
-        if (find_process(page, proc_fd, name, &process) && process.parent == postmaster)
-            raw_syscall(SYS_kill, pid, SIGSTOP, 0, 0, 0);
-}
-
 // Completes the suspension that the agent has begun. Returns false if there is none, so that PostgreSQL must be killed.
 // `completed` identifies the last suspension whose children were stopped.
 FENCER int complete_suspension(struct cfencer_page *page, int64_t *completed) {
@@ -434,7 +516,7 @@ FENCER int complete_suspension(struct cfencer_page *page, int64_t *completed) {
     // A running postmaster could create a child that the scan misses.
     int is_stopped = postmaster && find_process(page, proc_fd, digits, &process) && process.is_stopped;
     if (is_stopped && *completed != until) {
-        stop_children(page, proc_fd, postmaster);
+        signal_children(page, proc_fd, postmaster, SIGSTOP);
         *completed = until;
     }
     raw_syscall(SYS_close, proc_fd, 0, 0, 0, 0);
@@ -472,7 +554,7 @@ FENCER void enforce_deadlines(struct cfencer_page *page) {
         int64_t deadline = __atomic_load_n(&page->deadline, __ATOMIC_ACQUIRE), time = now();
         if (deadline <= time && deadline != handled_deadline) {
             if (!complete_suspension(page, &completed_suspension)) {
-                fence(page);
+                fence(page, 0);
                 handled_deadline = deadline;
                 continue;
             }
@@ -480,10 +562,10 @@ FENCER void enforce_deadlines(struct cfencer_page *page) {
         }
         // The agent should have suspended PostgreSQL by this time. If only the agent is late, fencing at the deadline
         // is early enough. If the fencer itself wakes up late, the whole host was frozen and another member might
-        // already be the leader.
+        // already be the leader. The other hosts might have been frozen too, so the agent decides whether it resumes.
         int64_t suspend_at = __atomic_load_n(&page->suspend_at, __ATOMIC_ACQUIRE);
         if (suspend_at <= time && suspend_at != handled_suspension) {
-            if (time - suspend_at > (int64_t)OVERSLEPT_MILLISECONDS * 1000000) fence(page);
+            if (time - suspend_at > (int64_t)OVERSLEPT_MILLISECONDS * 1000000) fence(page, 1);
             handled_suspension = suspend_at;
             continue;
         }
@@ -559,6 +641,27 @@ static void find_arguments(struct cfencer_page *page) {
     page->arguments_bytes = ends[3] - ends[0];
 }
 
+static void initialize_constants(struct cfencer_page *page) {
+    strcpy(page->proc, "/proc");
+    strcpy(page->maps, "/proc/self/maps");
+    strcpy(page->cwd, "cwd");
+    strcpy(page->exe, "exe");
+    strcpy(page->program, "postgres");
+    strcpy(page->stat, "stat");
+    strcpy(page->command, "cmdline");
+    // PostgreSQL uses this title prefix for every process except the postmaster.
+    strcpy(page->session_title, "postgres: ");
+    strcpy(page->name, "patroni-fencer");
+    strcpy(page->local_client, "[local]");
+    strcpy(page->wal_sender, "walsender ");
+    strcpy(page->wal_writer, "walwriter");
+    strcpy(page->background_writer, "background writer");
+    static const char types[] = "checkpointer\0archiver\0logger\0syslogger\0stats collector\0io worker\0autovacuum worker\0"
+                                "walsummarizer\0wal summarizer\0";
+    _Static_assert(sizeof types <= sizeof page->auxiliary_types, "the process types do not fit in the page");
+    memcpy(page->auxiliary_types, types, sizeof types);
+}
+
 static void initialize_page(struct cfencer_page *page, const char *directory, const char *title, const char *line) {
     find_arguments(page);
     page->memory_page_bytes = (uint64_t)sysconf(_SC_PAGESIZE);
@@ -571,16 +674,7 @@ static void initialize_page(struct cfencer_page *page, const char *directory, co
     page->agent = getpid();
     page->deadline = CFENCER_NEVER;
     page->suspend_at = CFENCER_NEVER;
-    strcpy(page->proc, "/proc");
-    strcpy(page->maps, "/proc/self/maps");
-    strcpy(page->cwd, "cwd");
-    strcpy(page->exe, "exe");
-    strcpy(page->program, "postgres");
-    strcpy(page->stat, "stat");
-    strcpy(page->command, "cmdline");
-    // PostgreSQL uses this title prefix for every process except the postmaster.
-    strcpy(page->session_title, "postgres: ");
-    strcpy(page->name, "patroni-fencer");
+    initialize_constants(page);
     strncpy(page->title, title, sizeof page->title - 1);
     strncpy(page->line, line, sizeof page->line - 1);
     strcpy(page->directory, directory);
@@ -651,6 +745,20 @@ int64_t cfencer_suspend_at(const struct cfencer_page *page) { return __atomic_lo
 
 void cfencer_set_suspending_until(struct cfencer_page *page, int64_t moment) {
     __atomic_store_n(&page->suspending_until, moment, __ATOMIC_SEQ_CST);
+}
+
+int cfencer_take_suspension(struct cfencer_page *page) {
+    return __atomic_exchange_n(&page->has_suspended, 0, __ATOMIC_SEQ_CST);
+}
+
+int cfencer_is_past_last_commit(pid_t postmaster) {
+    struct cfencer_page page = {0};
+    initialize_constants(&page);
+    int proc_fd = open(page.proc, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (proc_fd < 0) return 0;
+    int result = is_past_last_commit(kinds_of_children(&page, proc_fd, postmaster));
+    close(proc_fd);
+    return result;
 }
 
 int cfencer_wake_signal(void) { return WAKE; }

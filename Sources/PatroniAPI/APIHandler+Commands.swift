@@ -207,6 +207,11 @@ extension APIHandler {
         }
     }
 
+    func handleProbeRequest(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
+        guard let probe = MemberProbe(body: try body(of: request)) else { return .errorPage(400) }
+        return .json(200, await backend.run(probe).json)
+    }
+
     func handleFailsafeRequest(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         guard publishedStatus.current.settings.isFailsafeModeEnabled else { return .errorPage(502) }
         guard let notice = FailsafeRequest(body: try body(of: request)) else { return .errorPage(400) }

@@ -84,6 +84,7 @@ struct Route: Sendable {
         Route("GET", "source", .authorizedClients, .asynchronous(APIHandler.sourcePage)),
         Route("GET", "heartbeat", .anybody, .asynchronous(APIHandler.reachableLeaderPage)),
         Route("POST", "heartbeat", .requestsFromLeader, .asynchronous(APIHandler.handleHeartbeatRequest)),
+        Route("POST", "probe", .requestsFromLeader, .asynchronous(APIHandler.handleProbeRequest)),
         // Checks whether this member can be upgraded to a new major version of PostgreSQL.
         Route("POST", "upgrade", .authorizedClients, .asynchronous(APIHandler.checkUpgrade)),
         // Checks whether this member is ready for a restore, or lists or deletes the data that restores have replaced.

@@ -160,6 +160,10 @@ package actor Agent {
     /// The leader whose heartbeats this member is receiving. On the leader, it is this member.
     package var responsiveLeader: MemberName? { loop.leadership.heartbeats.responsiveLeader }
 
+    func identifyAgent(atAddressOf name: MemberName) async -> String? {
+        await loop.status.rebootWitness.identifyAgent(atAddressOf: name)
+    }
+
     package func handleFailsafe(_ request: FailsafeRequest) -> FailsafeConsent {
         loop.leadership.failsafeService.handle(request)
     }

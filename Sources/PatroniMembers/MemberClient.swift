@@ -131,7 +131,7 @@ package final class MemberClient: PeerClient {
             throw .cannotConnect("member \"\(member.name)\" has no valid REST API address (api_url) in the DCS")
         }
         var request = makeAuthorizedRequest(method, url.url(path: endpoint))
-        if endpoint == "heartbeat" || endpoint == "failsafe" { request.isIdempotent = true }
+        if ["heartbeat", "failsafe", "probe"].contains(endpoint) { request.isIdempotent = true }
         request.body = body.map { Array($0.text(.spaceAfterSeparators).utf8) }
         if body != nil { request.headers.append(("Content-Type", "application/json")) }
         if let sender {
@@ -153,6 +153,13 @@ package final class MemberClient: PeerClient {
 
     package func fetchJSON(_ path: String, from member: Member, by deadline: Moment) async -> JSON? {
         try? await send(.get, to: member, path, by: deadline).json
+    }
+
+    package func probe(_ probe: MemberProbe, on member: Member, by deadline: Moment) async -> MemberProbe.Result? {
+        guard let response = try? await send(.post, to: member, "probe", body: probe.json, by: deadline),
+            response.status == 200
+        else { return nil }
+        return response.json.map(MemberProbe.Result.init(json:))
     }
 
     /// Returns whether an agent is responding at the address of `member`. A starting agent uses this check to detect

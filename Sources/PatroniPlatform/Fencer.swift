@@ -71,7 +71,7 @@ package final class Fencer: Sendable {
     }
 
     /// Informs the fencer of the time at which the agent plans to suspend PostgreSQL. If the host itself is paused at
-    /// that time, the fencer kills PostgreSQL as soon as the host resumes.
+    /// that time, the fencer suspends PostgreSQL as soon as the host resumes.
     package func expectPostgresSuspended(from moment: Moment?) {
         let before = sharedMemory.expectedPostgresSuspensionTime
         sharedMemory.expectPostgresSuspended(from: moment)
@@ -80,6 +80,15 @@ package final class Fencer: Sendable {
         if let moment, before.map({ $0 <= SystemClock().now || moment < $0 }) ?? true, moment != before {
             _ = try? process.send(cfencer_wake_signal())
         }
+    }
+
+    /// Returns true once after the fencer has suspended PostgreSQL.
+    package func takeSuspension() -> Bool { sharedMemory.takeSuspension() }
+
+    /// Returns whether the server is in a shutdown, with no process left that could commit. That is final if the
+    /// postmaster has received SIGINT before the call. The fencer does not kill such a server. This call blocks.
+    package static func isPastLastCommit(_ postmaster: ProcessHandle) -> Bool {
+        cfencer_is_past_last_commit(postmaster.pid) == 1
     }
 
     /// Announces that the agent is suspending PostgreSQL. If the deadline passes while the postmaster is stopped, the
@@ -193,6 +202,8 @@ final class FencerSharedMemory: Sendable {
     }
 
     func expectPostgresSuspended(from moment: Moment?) { cfencer_set_suspend_at(page, moment?.nanoseconds ?? .max) }
+
+    func takeSuspension() -> Bool { cfencer_take_suspension(page) == 1 }
 
     func setSuspending(until moment: Moment?) { cfencer_set_suspending_until(page, moment?.nanoseconds ?? 0) }
 

@@ -77,6 +77,8 @@ package protocol APIBackend: Sendable {
     func handleHeartbeat(from leader: MemberName, on version: KeyVersion?) async -> HeartbeatResponse
     /// Handles the notification that the leader has stopped PostgreSQL and is releasing the leader lock.
     func handleStepDown(of leader: MemberName, leaseID: String?) async
+    /// Runs a check for another agent, within two seconds.
+    func run(_ probe: MemberProbe) async -> MemberProbe.Result
     /// Returns the leader that this member can reach, or nil if there is none.
     func reachableLeader() async -> MemberName?
 }

@@ -16,6 +16,8 @@ package protocol LeaseGuard: Sendable {
     /// Sets the time at which the agent plans to suspend PostgreSQL. The agent can postpone it with another call. If
     /// the host is frozen past that time, PostgreSQL must not accept writes when the host resumes.
     func setSuspensionDeadline(_ moment: Moment?)
+    /// Returns true once after the fencer has suspended PostgreSQL for that reason. Only the agent resumes it.
+    func takeSuspension() -> Bool
     /// Whether a separate process terminates PostgreSQL at the deadline set by ``allowWrites(until:)``.
     var hasFencer: Bool { get }
     /// Why this member must not be promoted, or nil if it can be promoted. The property is read just before a promotion
@@ -56,6 +58,7 @@ package struct NoLeaseGuard: LeaseGuard {
     package func takeFencingEvent() -> FencingEvent? { nil }
     package func setWatchdogDeadline(_ end: Moment?) {}
     package func setSuspensionDeadline(_ moment: Moment?) {}
+    package func takeSuspension() -> Bool { false }
     package var hasFencer: Bool { false }
     package var stepDownReason: String? { nil }
     package var statusSummary: String? { nil }

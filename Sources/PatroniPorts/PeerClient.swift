@@ -10,6 +10,8 @@ package protocol PeerClient: Sendable {
     func isAlive(_ member: Member, by deadline: Moment) async -> Bool
     /// Returns the members that report that they can still reach the leader.
     func membersReaching(_ leader: MemberName, among members: [Member], by deadline: Moment) async -> [MemberName]
+    /// Returns nil if the member does not respond, or runs Patroni or version 1.0.0.
+    func probe(_ probe: MemberProbe, on member: Member, by deadline: Moment) async -> MemberProbe.Result?
     /// Fetches a JSON endpoint, such as `why`, from a member's REST API. Returns nil if there is no response.
     func fetchJSON(_ path: String, from member: Member, by deadline: Moment) async -> JSON?
     /// Sends the leader's heartbeat to a member. `version` is the version of the takeover list (the standbys that can

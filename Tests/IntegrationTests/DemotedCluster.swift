@@ -1,4 +1,5 @@
 // What a cluster gives up when it becomes a standby cluster.
+// Facts: HA-144.
 
 import Glibc
 import TestSupport

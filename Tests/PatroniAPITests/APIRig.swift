@@ -129,6 +129,9 @@ final class NotingBackend: APIBackend {
         return notes.withLock { $0.writes }
     }
     func handleStepDown(of leader: MemberName, leaseID: String?) async { note("farewell of \(leader)") }
+    func run(_ probe: MemberProbe) async -> MemberProbe.Result {
+        probe == .storage ? .init(isStorageWritable: true) : .init(agentID: "\(probe)")
+    }
     func reachableLeader() async -> MemberName? { notes.withLock { $0.heard } }
     func handleHeartbeat(from leader: MemberName, on version: KeyVersion?) async -> HeartbeatResponse {
         note("heartbeat of \(leader)\(version.map { " on \($0)" } ?? "")")

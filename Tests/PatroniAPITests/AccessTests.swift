@@ -15,12 +15,24 @@ import Testing
 @testable import PatroniMembers
 
 @Suite("REST API: access", .fewAtATime) struct AccessTests {
-    /// API-024: Citus' old route is open to anybody, as in Patroni.
+    /// API-024: unlike in Patroni 4.1.5, that includes `/mpp`.
     @Test func `what changes something asks who it is, and reading is free`() {
         let free = Route.table.filter { $0.method != "GET" && $0.access == .anybody }
         let asking = Route.table.filter { $0.method == "GET" && $0.access != .anybody }
-        #expect(free.map(\.firstPathSegment) == ["mpp"])
+        #expect(free.map(\.firstPathSegment) == [])
         #expect(asking.map(\.firstPathSegment) == ["report", "setting", "lost", "source", "verify", "backup"])
+    }
+
+    @Test func `a probe returns its result, and an unknown check is rejected`() async throws {
+        try await withAPI(.primary()) { rig in
+            let storage = try await rig.ask(.post, "/probe", #"{"check": "storage"}"#)
+            #expect(storage.status == 200)
+            #expect(MemberProbe.Result(json: try JSON.parse(storage.body)).isStorageWritable == true)
+            let agent = try await rig.ask(.post, "/probe", MemberProbe.agentAtAddress(of: "pg7").json.text())
+            #expect(MemberProbe.Result(json: try JSON.parse(agent.body)).agentID?.contains("pg7") == true)
+            let unknown = try await rig.ask(.post, "/probe", #"{"check": "storage", "member": "pg7"}"#)
+            #expect(unknown.status == 400)
+        }
     }
 
     @Test func `each route wants the password that its entry says`() async throws {

@@ -16,6 +16,8 @@ final class HeardGuard: LeaseGuard {
     let hasFencer: Bool
     private let last = Mutex<Moment?>(nil)
 
+    func takeSuspension() -> Bool { false }
+
     init(promotionObstacle: String? = nil, hasFencer: Bool = false) {
         (self.promotionObstacle, self.hasFencer) = (promotionObstacle, hasFencer)
     }

@@ -9,16 +9,20 @@ import SystemPackage
 
 extension ModelServer {
     func stopForUpgrade(keepingWALSendersOf members: [MemberName]) async throws(JobFailure) {
-        try await stopKeepingWALSenders(of: members)
+        try await stopKeepingWALSenders(of: members, requestBy: nil)
     }
 
-    func stopKeepingWALSenders(of members: [MemberName]) async throws(JobFailure) { try await stop(.fast, by: nil) }
+    func stopKeepingWALSenders(of members: [MemberName], requestBy: Moment?) async throws(JobFailure) {
+        try await stop(.fast, by: nil)
+    }
     func terminateWALSenders(of members: [MemberName]) async {}
     func confirmClone(by deadline: Moment) async -> Bool { true }
     func resume(before end: Moment?) async -> Bool { true }
     func stopWALReceiver(by deadline: Moment) async throws(JobFailure) { try await follow(.nobody, restart: false) }
     func checkLiveness(by deadline: Moment) async -> PrimaryLiveness { .noSignOfLife }
     func parameter(_ name: String, by deadline: Moment) async -> ParameterReading? { nil }
+    func isStorageWritable(by deadline: Moment) async -> Bool { true }
+    func restartWALReceiver() async -> Bool { false }
     func hasRunningProcesses() async -> Bool { false }
     func resumeReplay(by deadline: Moment) async {}
     func prewarm(_ replicas: [Member], by deadline: Moment) async {}

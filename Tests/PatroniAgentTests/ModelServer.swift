@@ -234,6 +234,8 @@ actor ModelServer: AllServerCapabilities {
         become(.stopped)
     }
 
+    func isFenced() -> Bool { kind == .stopped || kind == .primary && control == .shutDown && checkpoint != nil }
+
     private func stopFast(by deadline: Moment?) async throws(JobFailure) {
         let end = deadline ?? time.now + .seconds(3600)
         while troubles.fastStopHangs, kind != .stopped {
@@ -344,6 +346,10 @@ struct ModelPeers: PeerClient {
             found.append(PeerStatus(name: member.name, response: answer))
         }
         return found
+    }
+    func probe(_ probe: MemberProbe, on member: Member, by deadline: Moment) async -> MemberProbe.Result? {
+        guard let agent = world.agent(member.name) else { return nil }
+        return await AgentBackend(agent: agent).run(probe)
     }
     func isAlive(_ member: Member, by deadline: Moment) async -> Bool { world[member.name] != nil }
     func membersReaching(_ leader: MemberName, among members: [Member], by deadline: Moment) async -> [MemberName] {

@@ -42,6 +42,7 @@ private struct Leashed: LeaseGuard {
     func setWatchdogDeadline(_ end: Moment?) { dog.setLeaseExpiry(end) }
     func takeFencingEvent() -> FencingEvent? { nil }
     func setSuspensionDeadline(_ moment: Moment?) {}
+    func takeSuspension() -> Bool { false }
     var hasFencer: Bool { false }
     var statusSummary: String? { nil }
     func apply(_ watchdog: WatchdogSettings, _ cluster: ClusterSettings) {

@@ -30,15 +30,6 @@ import Testing
         #expect(OperatorRequestRefusal.alreadyInProgress(job).text == "\(name) already in progress")
     }
 
-    @Test
-    func `only what could destroy something is stopped without a checkpoint (HA-140, HA-141, HA-142, HA-143, HA-144)`()
-    {
-        for mode in [DemotionMode.withoutDCS, .graceful(.switchover()), .toStandbyCluster] {
-            #expect(mode.stopMode == .fast)
-        }
-        for mode in [DemotionMode.immediate, .immediateWithoutLock] { #expect(mode.stopMode == .immediate) }
-    }
-
     @Test func `a replica without a cluster is left running, everything else is stopped (HA-031)`() {
         #expect(
             ShutdownSequence.Outcome.leftRunning(.neverJoinedCluster).text
@@ -47,12 +38,11 @@ import Testing
 }
 
 @Suite("A server that hangs") struct HungServerStoryTests {
-    /// Turn after turn without an answer: the key is kept and renewed until half a ttl has passed, and then the server is
-    /// ended before the key goes.
-    @Test func `a frozen primary keeps its word, and gives way after half a ttl`() {
+    /// The last answered query was `loop_wait` before the first unanswered one.
+    @Test func `a frozen primary keeps the leader lock until ttl after its last response`() {
         var memory = RuleState()
         memory.update(with: .primary)
-        for second in stride(from: 0, through: 14, by: 2) {
+        for second in stride(from: 0, through: 18, by: 2) {
             let now = Observation.primary.server(.unresponsive("no answer")).with {
                 $0.now = .start + .seconds(second)
                 $0.lease = .held(until: .start + .seconds(second + 30))
@@ -62,7 +52,7 @@ import Testing
             #expect(seen.end == .settles(.serverUnresponsive("no answer")), "second \(second)")
             memory = seen.turn.ruleState
         }
-        let late = Observation.primary.server(.unresponsive("no answer")).with { $0.now = .start + .seconds(15) }
+        let late = Observation.primary.server(.unresponsive("no answer")).with { $0.now = .start + .seconds(20) }
         #expect(Transcript.of(late, memory).end == .begins(.demote(.immediate)))
         // While it is being ended the key is not renewed any more, and it is released after the end only: by the job.
         let ending = late.busy(.demote(.immediate))

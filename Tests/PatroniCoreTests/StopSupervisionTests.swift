@@ -104,16 +104,12 @@ import Testing
         #expect(found == [95: .terminateWALSenders([8]), 96: .terminateWALSenders([8]), 97: .terminateWALSenders([8])])
     }
 
-    @Test func `clients that ignore a fast stop are waited for no longer than a ttl`() {
+    @Test func `a suspended client session blocks the shutdown for at most ttl`() {
         var stop = Self.supervision() { $0.ttl = .seconds(20) }
-        let found = Self.steps(&stop, seconds: 0...30) { _ in Look(controlFileState: .inProduction, clientCount: 1) }
-        #expect(
-            found == [
-                20: .stopImmediately(.clientsStillConnected), 25: .kill(.immediateStopIgnored),
-                26: .kill(.immediateStopIgnored),
-                27: .kill(.immediateStopIgnored), 28: .kill(.immediateStopIgnored), 29: .kill(.immediateStopIgnored),
-                30: .kill(.immediateStopIgnored),
-            ])
+        var snapshot = Look(controlFileState: .inProduction, clientCount: 1)
+        snapshot.hasSuspendedClient = true
+        let found = Self.steps(&stop, seconds: 0...25) { _ in snapshot }
+        #expect(found == [20: .stopImmediately(.clientSuspended), 25: .kill(.immediateStopIgnored)])
     }
 
     @Test func `primary_stop_timeout counts in synchronous mode: immediate, then kill`() {
@@ -158,25 +154,21 @@ import Testing
         #expect(immediate.nextStep(for: frozen, at: .start) == .kill(.processesFrozen))
     }
 
-    @Test func `a shutdown checkpoint times out only after its last write`() {
+    @Test func `a single observation of frozen processes is not enough, because a paused host causes it too`() {
         var stop = Self.supervision()
-        let steps = Self.steps(&stop, seconds: 0...1000) { second in
-            var snapshot = Look(controlFileState: .shuttingDown)
-            snapshot.checkpointerBytesWritten = UInt64(min(second, 700)) * 8192
-            return snapshot
-        }
-        #expect(steps == [1000: .stopImmediately(.overallTimeoutExpired)])
+        #expect(
+            Self.steps(&stop, seconds: 0...90) { Look(controlFileState: .shuttingDown, isFrozen: $0 == 60) }.isEmpty)
     }
 
-    @Test func `nothing takes longer than a start may`() {
+    @Test(arguments: [
+        Look(controlFileState: .inProduction, clientCount: 1), Look(controlFileState: .inProduction),
+        Look(controlFileState: .shuttingDown), Look(controlFileState: .inArchiveRecovery), Look(controlFileState: nil),
+        Look(controlFileState: .shutDown, archivingFile: "A"),
+    ])
+    func `no slow step ends the shutdown for a handover`(snapshot: Look) {
         var stop = Self.supervision()
-        let found = Self.steps(&stop, seconds: 290...301) { _ in Look(controlFileState: .inProduction) }
-        #expect(found == [300: .stopImmediately(.overallTimeoutExpired)])
-        var short = Self.supervision() { $0.primaryStartTimeout = .zero }
-        #expect(
-            Self.steps(&short, seconds: 50...61) { _ in Look(controlFileState: nil) } == [
-                60: .stopImmediately(.overallTimeoutExpired)
-            ])
+        stop.consumers = [:]
+        #expect(Self.steps(&stop, seconds: 0...3600) { _ in snapshot }.isEmpty)
     }
 
     @Test func `an immediate stop has five seconds`() {

@@ -35,9 +35,10 @@ import Testing
             }
 
             let warnings = RecordedWarnings()
-            try await member.database(logger: warnings.logger).postmaster.stopKeepingWALSenders(of: [
-                "alpha", "capture",
-            ])
+            try await member.database(logger: warnings.logger).postmaster.stopKeepingWALSenders(
+                of: [
+                    "alpha", "capture",
+                ], requestBy: nil)
             #expect(try await member.control.read(by: soon()).state == .shutDown)
             #expect(!warnings.containing(#""capture" (slot "feed", host 127.0.0.1) makes no progress"#).isEmpty)
         }

@@ -210,6 +210,10 @@ import Testing
         ("postgres: test: walsender repl 10.0.0.1(4711) streaming 0/1", false),
         ("postgres: test: alice shop 10.0.0.1(4711) idle", true), ("postgres: alice shop [local] SELECT", true),
         ("postgres: autovacuum worker shop", false), ("postgres: io worker 0", false), ("sh -c true", false),
+        ("postgres: test: logger shop [local] idle", true), ("postgres: logger_app shop ::1(4711) COMMIT", true),
+        ("postgres: test: alice walsender 10.0.0.1(4711) idle", true),
+        ("postgres: startup: alice shop [local] idle", true),
+        ("postgres: test (1): logger ", false), ("postgres: a: b: checkpointer ", false),
     ])
     func `processes are classified by their title`(_ title: String, _ isClient: Bool) {
         #expect(ServerProcess(pid: 1, title: title).isClientBackend == isClient)
@@ -224,6 +228,6 @@ import Testing
     ])
     func `a shutdown that only waits for an idle checkpointer is recognized`(_ others: [String], _ isStuck: Bool) {
         let processes = (others + ["postgres: c: checkpointer "]).map { ServerProcess(pid: 1, title: $0) }
-        #expect(processes.hasOnlyIdleCheckpointer == isStuck)
+        #expect((processes.relevantToShutdown.map(\.title) == ["postgres: c: checkpointer "]) == isStuck)
     }
 }

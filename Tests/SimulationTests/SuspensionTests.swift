@@ -112,10 +112,17 @@ import Testing
         expect(await events(of: 0, in: plan), has: ["the leader with the lock"], lacks: Self.ended)
     }
 
+    /// The primary is stopped in immediate mode (HA-142).
     @Test(arguments: sealedFailoverModes, [2, 3])
-    func `a primary that reaches only the DCS steps down`(mode: JSONObject, members: Int) async {
+    func `a primary that reaches only the DCS steps down if its successor can commit`(mode: JSONObject, members: Int)
+        async
+    {
         let lines = await events(of: 0, in: plan(mode, members: members, [(.peerPartition(0), 60, 8)]))
-        expect(lines, has: ["unheard-leader/give-way"], lacks: [])
+        if members == 2, mode["synchronous_mode_strict"] == true {
+            expect(lines, has: ["the leader with the lock"], lacks: Self.ended)
+        } else {
+            expect(lines, has: ["unheard-leader/give-way", "PostgreSQL is stopped, immediate"], lacks: [])
+        }
     }
 
     /// Beta is promoted at about 61 s and replays for a minute. Its agent dies at 70 s.

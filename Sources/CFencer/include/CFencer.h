@@ -24,10 +24,15 @@ void cfencer_unmap(struct cfencer_page *page);
 void cfencer_set_deadline(struct cfencer_page *page, int64_t deadline);
 int64_t cfencer_deadline(const struct cfencer_page *page);
 // Sets the time at which the agent will suspend PostgreSQL, unless it sets a later time first. If the fencer wakes up
-// long after that time, the whole host was frozen, and the fencer kills PostgreSQL immediately. The wake signal is only
+// long after that time, the whole host was frozen, and the fencer suspends PostgreSQL itself. The wake signal is only
 // required if no time was set before.
 void cfencer_set_suspend_at(struct cfencer_page *page, int64_t moment);
 int64_t cfencer_suspend_at(const struct cfencer_page *page);
+// Returns 1 once after the fencer has suspended PostgreSQL. Only the agent resumes it.
+int cfencer_take_suspension(struct cfencer_page *page);
+// Returns 1 if the postmaster has no child that could commit or become able to. That is final if the postmaster has
+// received SIGINT before the call. The fencer does not kill such a server.
+int cfencer_is_past_last_commit(pid_t postmaster);
 
 // Announces that the agent is suspending PostgreSQL. If the deadline passes and the postmaster is stopped, the fencer
 // stops its children, and waits until `moment` for a new deadline. It must be reset to 0 before PostgreSQL is resumed.

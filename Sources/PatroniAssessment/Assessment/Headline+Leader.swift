@@ -104,7 +104,7 @@ extension Assessment {
                     .bad, "Writes unavailable. PostgreSQL on \(leader) is not responding to new clients.",
                     """
                     Check \(leader) for full or hung storage, a suspended postmaster (resume it with \"kill -CONT \
-                    PID\"), slow authentication or a locked system catalog.\(assessment.switchoverHint)
+                    PID\"), slow authentication or a locked system catalog.\(assessment.failoverHint)
                     """,
                     details: why.isEmpty ? [] : [why])
             case .connectionRefused(let why):
@@ -169,6 +169,12 @@ extension Assessment {
                 ?? "Fix the error. The PostgreSQL log on \(leader) has the details.\(switchoverHint)"
         // External scripts match "can't write", so the contraction must stay.
         return Headline(.bad, "New clients can't write to PostgreSQL on \(leader): \(why)".withFullStop, todo)
+    }
+
+    /// An unresponsive primary cannot perform a switchover.
+    private var failoverHint: String {
+        switchoverHint.isEmpty
+            ? "" : " If it does not recover, run \"patronictl failover\", which can lose the latest commits."
     }
 
     /// Advice that suggests a switchover, or an empty string if the DCS is unreachable or no replica can be promoted.

@@ -20,6 +20,7 @@ extension WhatIfSimulation {
                 names.filter { self[$0]?.isConnected == true && self[leader]?.isConnected == true })
         case .upstreamSettingsCheck: return .upstreamSettingsChecked(.upToDate)
         case .ownPrimaryLiveness: return .ownPrimaryLiveness(.noSignOfLife)
+        case .storageOfPeers(let names): return .storageOfPeers(names.reduce(into: [:]) { $0[$1] = true })
         case .serverOfFormerLeader(let name):
             return .isFormerLeaderServerRunning(self[name].map { $0.isConnected && $0.server != .stopped } ?? false)
         case .failsafeConsent(let circle, by: _): return requestFailsafeConsent(circle.keys.sorted(), index)

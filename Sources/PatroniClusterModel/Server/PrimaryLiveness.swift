@@ -8,12 +8,15 @@ package enum PrimaryLiveness: Sendable, Hashable, Codable {
     case noSignOfLife
     /// The most recent sign of life.
     case seen(SignOfLife, at: Moment)
+    /// PostgreSQL has responded although its storage has stalled or failed, and has shown no sign of life since.
+    case respondedWithoutStorage(at: Moment, lastSignOfLife: Moment?)
 
     /// The activity of a primary is observed from this long after an unanswered query was sent. The time for which the
     /// primary has been unresponsive counts from the same moment.
     package static let observationDelay = Duration.milliseconds(250)
 
-    private enum CodingKeys: String, CodingKey { case noSignOfLife = "noSign", seen }
+    private enum CodingKeys: String, CodingKey { case noSignOfLife = "noSign", seen, respondedWithoutStorage }
+    private enum RespondedWithoutStorageCodingKeys: String, CodingKey { case at, lastSignOfLife }
     private enum SeenCodingKeys: String, CodingKey { case _0, at }
 }
 

@@ -103,6 +103,12 @@ extension CycleRecord {
                 : "members that can still reach the leader: \(names.map(\.text).joined(separator: ", "))"
         case .ownPrimaryLiveness(.noSignOfLife): "rechecked PostgreSQL: no activity detected"
         case .ownPrimaryLiveness(.seen(let sign, _)): "rechecked PostgreSQL, last activity: \(sign.text)"
+        case .ownPrimaryLiveness(.respondedWithoutStorage):
+            "rechecked PostgreSQL: it responds, but cannot use its storage"
+        case .storageOfPeers(let results):
+            "members whose storage completes writes: "
+                + (results.values.contains(true)
+                    ? results.filter(\.value).keys.sorted().map(\.text).joined(separator: ", ") : "none")
         case .isFormerLeaderServerRunning(let isRunning):
             "PostgreSQL on the former leader is \(isRunning ? "running" : "not responding")"
         case .upstreamSettingsChecked(.upToDate): nil

@@ -3,8 +3,8 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// A rebooted host cannot be distinguished from a clone, so its agent lets the old leader lock expire. The other members
-/// still give it `primary_start_timeout`, as they would if it had renewed the lock (HA-148).
+/// A rebooted leader keeps its lock, unless it runs version 1.0.0 or has found a sign of the previous agent. The other
+/// members then still give it `primary_start_timeout`, as they would if it had renewed the lock (HA-148).
 enum RebootedLeaderRule {
     static let rule = Rule(
         "former-leader-is-recovering",

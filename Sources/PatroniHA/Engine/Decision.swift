@@ -41,10 +41,12 @@ package enum FactRequest: Sendable, Hashable, Codable {
     case ownPrimaryLiveness
     /// Check whether PostgreSQL is running on this member, without the help of its agent.
     case serverOfFormerLeader(MemberName)
+    /// Check whether the storage of these members completes a write.
+    case storageOfPeers([MemberName])
 
     private enum CodingKeys: String, CodingKey {
         case statusOfPeers, failsafeConsent = "failsafe", upstreamSettingsCheck = "upstream", leaderReachability =
-            "whoHears", ownPrimaryLiveness = "liveness", serverOfFormerLeader
+            "whoHears", ownPrimaryLiveness = "liveness", serverOfFormerLeader, storageOfPeers
     }
     private enum FailsafeConsentCodingKeys: String, CodingKey { case _0, by }
 }
@@ -250,12 +252,5 @@ package enum DemotionMode: Sendable, Hashable, Codable {
 
     private enum CodingKeys: String, CodingKey {
         case withoutDCS = "offline", graceful, immediate, immediateWithoutLock = "immediateWithoutKey", toStandbyCluster
-    }
-
-    package var stopMode: StopMode {
-        switch self {
-        case .withoutDCS, .graceful, .toStandbyCluster: .fast
-        case .immediate, .immediateWithoutLock: .immediate
-        }
     }
 }

@@ -56,6 +56,8 @@ package enum CycleStepResult: Sendable, Hashable, Codable {
     case upstreamSettingsChecked(RecoverySettingsStatus)
     case ownPrimaryLiveness(PrimaryLiveness)
     case isFormerLeaderServerRunning(Bool)
+    /// See ``CycleFacts/storageOfPeers``.
+    case storageOfPeers([MemberName: Bool])
     /// The members' responses in failsafe mode, and the resulting lease.
     case failsafeResponses(FailsafeResponses, Lease)
     /// The outcome of renewing or acquiring the leader lock, and the resulting lease.
@@ -69,7 +71,7 @@ package enum CycleStepResult: Sendable, Hashable, Codable {
         case peerStatuses = "peers", membersReachingLeader = "hearing", upstreamSettingsChecked = "upstream",
             ownPrimaryLiveness = "liveness", failsafeResponses = "failsafe", leaderLockOutcome = "leaderKey",
             dcsWriteOutcome = "written",
-            actionPerformed = "done", cancelledJobEnded = "ended", isFormerLeaderServerRunning
+            actionPerformed = "done", cancelledJobEnded = "ended", isFormerLeaderServerRunning, storageOfPeers
     }
 }
 
@@ -118,6 +120,7 @@ package struct DecisionCycle: Sendable, Hashable {
         case .membersReachingLeader(let names): facts.membersReachingLeader = names
         case .upstreamSettingsChecked(let state): facts.upstream = state
         case .ownPrimaryLiveness(let liveness): facts.ownPrimaryLiveness = liveness
+        case .storageOfPeers(let results): facts.storageOfPeers = results
         case .isFormerLeaderServerRunning(let isRunning):
             facts.isFormerLeaderServerRunning = isRunning
             ruleState.formerLeaderUnreachableSince =

@@ -161,6 +161,9 @@ package struct CycleFacts: Sendable, Hashable {
     /// Whether this member's unresponsive primary showed a sign of life in the check that precedes killing it.
     package var ownPrimaryLiveness: PrimaryLiveness?
     package var isFormerLeaderServerRunning: Bool?
+    /// Whether each queried member's storage has completed a write. A member that cannot report it, such as one that runs
+    /// Patroni, has no entry.
+    package var storageOfPeers: [MemberName: Bool]?
     package var lockRenewal: LeaderLockOutcome?
     package var lockAcquisition: LeaderLockOutcome?
     /// The other members' responses to the failsafe request.

@@ -73,7 +73,7 @@ extension Reason {
         case .lockHeldByOtherAgent:
             """
             the leader lock has this member's name (\"\(me)\"), but was acquired on another host or before a reboot; \
-            waiting for the lock to expire
+            waiting until the previous agent is known to be gone or its lease has ended
             """
         case .releasedUnverifiedLock(let obstacle):
             """

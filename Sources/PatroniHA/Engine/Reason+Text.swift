@@ -188,6 +188,11 @@ extension Reason {
             sealed failover: waiting for more synchronous standbys to stop replicating from the unreachable leader \
             (stopped: \(count), required: \(needed))
             """
+        case .couldNotCommitAfterTakeover:
+            """
+            sealed failover: not taking over yet: synchronous_mode_strict is on, and no other replica is available to \
+            confirm commits
+            """
         case .yieldingTakeover(let other):
             "sealed failover: waiting for \"\(other)\" to take over from the unreachable leader"
         case .takingOverWithEnoughSealedStandbys(let members, let needed):
@@ -263,10 +268,7 @@ extension Reason {
         case .stoppedToFailOver: "stopped PostgreSQL to fail over after a crash"
         case .stoppedAfterStartTimeout: "stopped PostgreSQL because of startup timeout"
         case .promotionStalled:
-            """
-            cancelling the promotion: WAL replay has made no progress for \
-            \(RunningJobRules.replayStallTimeout.wholeSeconds) s, and another member can take over
-            """
+            "cancelling the promotion: WAL replay has made no progress for 60 s, and another member can take over"
         case .restartingToDiscardPromotionRequest:
             """
             restarting PostgreSQL to prevent a promotion without the leader lock: an earlier promotion request might \

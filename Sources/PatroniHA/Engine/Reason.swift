@@ -80,6 +80,7 @@ package enum Reason: Sendable, Hashable, Codable {
     /// This member is disconnecting from the former leader, so that its LSN stops changing before the election.
     case disconnectingFromFormerLeader
     case tooFewSealedStandbys(Int, needed: Int)
+    case couldNotCommitAfterTakeover
     case yieldingTakeover(to: MemberName)
     case takingOverWithEnoughSealedStandbys([MemberName], needed: Int)
     case takingOverAsMostAdvancedReplica
@@ -119,6 +120,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case startFailed(String)
     case stoppedToFailOver
     case stoppedAfterStartTimeout
+    /// Occurs only in the flight records of version 1.0.0 and earlier.
     case promotionStalled
     case restartingToDiscardPromotionRequest
     case primarySuspendedTooLong
@@ -234,7 +236,7 @@ package enum Reason: Sendable, Hashable, Codable {
             "notHealthiestWhilePaused", backingOffAfterFailedPromotion =
             "backingOff", healthiestInLeaderRace = "healthiest", lostRace, formerLeaderRunsWithoutAgent, planUnreadable
         case peerHasLessToReplay, formerLeaderIsRecovering, registeringNewDatabase, confirmingFormerLeaderIsDown
-        case resettingKeysOfFormerRole
+        case resettingKeysOfFormerRole, couldNotCommitAfterTakeover
         case lockAcquisitionOutcomeUnknown = "raceUndecided", yieldingToCandidate = "yieldingTo", notSynchronous,
             raceBackoff, notInFailsafeMap, mayHaveFailsafePromise =
             "mayHavePromised", boundByFailsafePromise = "promisedToWait"

@@ -13,9 +13,9 @@ extension RuleState {
         private enum CodingKeys: String, CodingKey { case reason = "why", at }
     }
 
-    package struct ReplayProgress: Sendable, Hashable, Codable {
-        package var position: LSN?
-        package var since: Moment
+    struct ReplayProgress: Sendable, Hashable, Codable {
+        var position: LSN?
+        var since: Moment
 
         private enum CodingKeys: String, CodingKey { case position, since }
     }

@@ -19,8 +19,8 @@ package struct RuleState: Sendable, Hashable, Codable {
     package var startingSince: Moment?
     /// When the running PostgreSQL stopped responding.
     package var unresponsiveSince: Moment?
-    /// During a promotion, the last replayed LSN and the time when replay last advanced.
-    package private(set) var replayProgress: ReplayProgress?
+    /// Occurs only in the flight records of version 1.0.0 and earlier.
+    private var replayProgress: ReplayProgress?
     /// This member skips the leader race until this time, because its promotion has just failed (HA-085, HA-399).
     package var raceBackoffUntil: Moment?
     /// The leader and timeline that this member last followed. If the leader or the timeline changes, the local WAL
@@ -117,7 +117,6 @@ extension RuleState {
         // The agent does not track what the operator does in maintenance mode (HA-021, HA-175, HA-413).
         if wasInMaintenanceMode, !observation.settings.isPaused { divergence = .unchecked }
         wasInMaintenanceMode = observation.settings.isPaused
-        recordReplayProgress(observation)
         if observation.lease != .none { hasHeldLease = true }
         if observation.server != .stopped { hasSeenPostmaster = true }
         if observation.server == .stopped || observation.server.isPrimary || observation.settings.isPaused
@@ -169,19 +168,6 @@ extension RuleState {
         guard previous != nil, previous != systemIdentifier else { return }
         (ownTimeline, lastLeaderStreamedFrom, raceBackoffUntil, divergence) = (nil, nil, nil, .unchecked)
         recoveringAsLeaderSince = nil
-    }
-
-    private mutating func recordReplayProgress(_ observation: Observation) {
-        guard observation.job?.job == .promote, observation.job?.isIrreversible == true else {
-            replayProgress = nil
-            return
-        }
-        // If PostgreSQL is unresponsive, keep the last known LSN. It might still be replaying WAL, but its current LSN
-        // is unknown.
-        let position = observation.server.running?.standby?.replayed ?? replayProgress?.position
-        if replayProgress == nil || replayProgress?.position != position {
-            replayProgress = ReplayProgress(position: position, since: observation.now)
-        }
     }
 
     private mutating func samplePosition(_ position: LSN, _ observation: Observation) {

@@ -143,10 +143,11 @@ extension Situation {
     /// queried yet, returns a decision to query them.
     func decideIfFailoverIsPossible(_ decision: @autoclosure () -> Decision?) -> Decision? {
         guard let peers = facts.peers else { return pendingPeerQuery }
-        let hasCandidate = peers.contains {
-            canBecomeNextLeader($0.name) && promotionEligibility.electionObstacle(for: $0) == nil
-        }
-        return hasCandidate ? decision() : nil
+        return peers.contains(where: canWinElection) ? decision() : nil
+    }
+
+    func canWinElection(_ peer: PeerStatus) -> Bool {
+        canBecomeNextLeader(peer.name) && promotionEligibility.electionObstacle(for: peer) == nil
     }
 
     /// Whether the member can become the next leader. With synchronous replication, only a synchronous standby can

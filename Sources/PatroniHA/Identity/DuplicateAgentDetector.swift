@@ -26,6 +26,15 @@ package struct DuplicateAgentDetector: Sendable, Hashable {
         package var seenAt: Moment
     }
 
+    /// The agent whose leader lock this agent found at its start, for as long as nothing shows that it is running.
+    private enum PreviousAgent: Sendable, Hashable {
+        /// `leaseEnd` is set once this agent has renewed the lock. A running agent would overwrite the member key before then.
+        case unverified(leaseEnd: Moment?)
+        /// There is evidence, but the DCS has not been read since.
+        case reportedGone
+        case gone
+    }
+
     package private(set) var ownInstance: AgentInstance
     package private(set) var conflict: NameConflict?
     /// The last agent that was confirmed to be running under the same member name as this agent.
@@ -43,6 +52,7 @@ package struct DuplicateAgentDetector: Sendable, Hashable {
     /// How long to wait for a same-named agent to publish its member key. The deadline is set when that agent appears
     /// to have acquired the leader lock.
     private var otherAgentMemberKeyDeadline: Moment?
+    private var previousAgent: PreviousAgent? = .unverified(leaseEnd: nil)
     private var memberKeyOverwriteCount = 0
     private var lastOverwritingAgent: OtherAgent?
 
@@ -67,8 +77,10 @@ package struct DuplicateAgentDetector: Sendable, Hashable {
         let isUnclaimed = cluster.leaderName == me && !claimsLock
         if isUnclaimed, wasLockFreeOrHeldByOtherMember { otherAgentMemberKeyDeadline = now + .seconds(3) }
         wasLockFreeOrHeldByOtherMember = cluster.leaderName != me
+        updatePreviousAgent(isLockUnclaimed: isUnclaimed, memberKey: key, at: now)
         isLockHeldFromOtherHostOrBoot =
-            isUnclaimed && (isLockHeldFromOtherHostOrBoot || isFromOtherHostOrBoot(memberKey: key, in: cluster))
+            isUnclaimed && previousAgent != .gone
+            && (isLockHeldFromOtherHostOrBoot || isFromOtherHostOrBoot(memberKey: key, in: cluster))
         let isWaiting = isLockHeldFromOtherHostOrBoot || isUnclaimed && now < otherAgentMemberKeyDeadline ?? now
         conflict = isWaiting ? .lockHeldByOtherAgent : nil
         guard let key else { return }
@@ -79,13 +91,37 @@ package struct DuplicateAgentDetector: Sendable, Hashable {
         // Every agent publishes an address or its identity, so any other value is invalid data and not an agent's write.
         guard key.instance != nil || key.connectionURL != nil || key.apiURL != nil else { return }
         guard hasWrittenSinceOverwrite, key.conflictingInstance == nil else { return }
-        hasWrittenSinceOverwrite = false
+        (hasWrittenSinceOverwrite, previousAgent) = (false, nil)
         guard recordOverwriteAndCheckIfRunning(by: key.instance, at: now, ttl: ttl) else { return }
         otherAgent = lastOverwritingAgent
         let isOnlyLeader = claimsLock && key.role != .primary
         if isLockHeldFromOtherHostOrBoot || !isOnlyLeader && key.instance?.precedes(ownInstance) != false {
             conflict = .originalAgentIsRunning
         }
+    }
+
+    /// A running agent removes this agent's mark from the member key, so the mark must be intact.
+    private mutating func updatePreviousAgent(isLockUnclaimed: Bool, memberKey key: Member?, at now: Moment) {
+        guard isLockUnclaimed else { return previousAgent = nil }
+        guard key == nil || key?.conflictingInstance?.id == ownInstance.id else { return }
+        if previousAgent == .reportedGone { previousAgent = .gone }
+        if case .unverified(let leaseEnd?) = previousAgent, now >= leaseEnd { previousAgent = .gone }
+    }
+
+    /// Returns whether this agent might be the rebooted leader, and lacks the evidence for it.
+    package func needsEvidenceOfReboot(at now: Moment) -> Bool {
+        guard isLockHeldFromOtherHostOrBoot, case .unverified(let leaseEnd) = previousAgent else { return false }
+        return leaseEnd.map { now < $0 } ?? true
+    }
+
+    /// Records that this agent has renewed the lock without taking a lease. The previous lease ends within `ttl` of that.
+    package mutating func recordLockRetained(at now: Moment, ttl: Duration) {
+        if previousAgent == .unverified(leaseEnd: nil) { previousAgent = .unverified(leaseEnd: now + ttl) }
+    }
+
+    package mutating func record(_ evidence: PreviousAgentEvidence) {
+        guard case .unverified = previousAgent, evidence != .inconclusive else { return }
+        previousAgent = evidence == .gone ? .reportedGone : nil
     }
 
     private func isFromOtherHostOrBoot(memberKey key: Member?, in cluster: Cluster) -> Bool {
@@ -130,6 +166,7 @@ package struct DuplicateAgentDetector: Sendable, Hashable {
     /// another agent.
     package mutating func resetAfterDCSRollback() {
         (hasWrittenSinceOverwrite, lastOverwritingAgent, wasLockFreeOrHeldByOtherMember) = (false, nil, false)
+        previousAgent = nil
     }
 }
 

@@ -42,8 +42,8 @@ enum DuplicateMemberRules {
                 "start-read-only",
                 """
                 The agent starts a stopped PostgreSQL server read-only if the leader lock has this member's name but \
-                was acquired by another agent process, for example before a reboot. The member can take part in the \
-                election when the lock expires.
+                was acquired by another agent process, for example before a reboot. Crash recovery thus does not wait for \
+                the evidence that the other agent is gone.
                 """
             ) {
                 situation in
@@ -55,8 +55,8 @@ enum DuplicateMemberRules {
             Rule(
                 "wait",
                 """
-                If another agent acquired the leader lock under this member's name, this agent waits and does not \
-                renew the lock. The lock expires unless the other agent is still running.
+                If another agent acquired the leader lock under this member's name, this agent takes no lease \
+                until the other members show that the other agent is gone, or until its lease has ended.
                 """
             ) { _ in
                 .endCycle(.lockHeldByOtherAgent, again: .seconds(1))

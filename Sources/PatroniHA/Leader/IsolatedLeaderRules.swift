@@ -26,8 +26,8 @@ enum IsolatedLeaderRules {
                 "give-way",
                 """
                 The agent demotes a primary that no member can reach, and releases the leader lock. It first waits \
-                until the synchronous standbys needed for a takeover have reported the primary as unreachable. The \
-                isolated primary cannot complete any commits.
+                until the synchronous standbys needed for a takeover have reported the primary as unreachable, and \
+                one of them could be promoted and commit. The isolated primary cannot complete any commits.
                 """
             ) { situation in
                 guard situation.settings.isSynchronous, isIsolated(situation), let cluster = situation.cluster,
@@ -37,7 +37,13 @@ enum IsolatedLeaderRules {
                     member.sealedFailoverStatus?.unreachableLeader == situation.me
                         && cluster.sync.hasStandby(member.name)
                 }
-                guard missing.count > cluster.sync.quorum else { return nil }
+                let hasSuccessor = missing.contains { standby in
+                    standby.isEligibleForPromotion
+                        && cluster.canCommit(afterPromoting: standby.name, situation.settings) {
+                            $0.sealedFailoverStatus?.unreachableLeader == situation.me
+                        }
+                }
+                guard missing.count > cluster.sync.quorum, hasSuccessor else { return nil }
                 return .act(
                     .startJob(.demote(.immediate)), because: .demotingBecauseUnreachable(by: missing.map(\.name)))
             },

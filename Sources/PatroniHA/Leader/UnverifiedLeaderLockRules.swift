@@ -59,6 +59,7 @@ enum UnverifiedLeaderLockRules {
         guard situation.runningServer != nil else { return obstacleIfPeerHasNewerTimeline(situation) }
         if situation.isMissingFromSyncKey, situation.settings.synchronousMode == .on { return .notSynchronous }
         if situation.isOutrankedClone { return .notSynchronous }
+        let situation = ignoringIncompleteRecords(situation)
         let decisions =
             ([UnrecordedPeerTimelineCheck.rule] + RaceComparison.peerComparisonRules).map { $0.decide(situation) }
             + [RaceComparison.waitDecisionIfTooFewVotes(situation)]
@@ -68,6 +69,20 @@ enum UnverifiedLeaderLockRules {
             return reason.promotionObstacle(in: situation)
         }
         return nil
+    }
+
+    /// A crashed primary's WAL can end inside a record. Its own LSN excludes that record, but the received LSN of its
+    /// replicas includes it. Such a replica has replayed exactly what the rebooted leader has.
+    private static func ignoringIncompleteRecords(_ situation: Situation) -> Situation {
+        guard situation.isReturningLeader else { return situation }
+        var facts = situation.facts
+        facts.peers = facts.peers?.map { peer in
+            guard peer.response?.replayedPosition == situation.ownLSN else { return peer }
+            var peer = peer
+            peer.response?.position = situation.ownLSN
+            return peer
+        }
+        return Situation(situation.observation, situation.ruleState, facts)
     }
 
     /// Returns an obstacle if another member has a newer timeline, which means that this member was replaced as the

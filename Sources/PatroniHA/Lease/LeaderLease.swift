@@ -55,7 +55,7 @@ package struct LeaderLease: Sendable, Hashable {
     /// Whether PostgreSQL is being started as a replica. Such a start can outlast the lease, so the server is treated
     /// as read-only until a connection shows its role or another job starts.
     private var isStartingAsReplica = false
-    /// Whether PostgreSQL is shutting down and has written its last WAL record. Archiving can continue long after that.
+    /// Whether PostgreSQL is shutting down and can no longer commit. The checkpoint and archiving can take long after that.
     private var hasWrittenLastWALRecord = false
     /// The running job.
     private var job: Job?

@@ -16,7 +16,7 @@ enum RunningJobRules {
             Rule(
                 "start-called-off",
                 """
-                If starting or promoting PostgreSQL on the leader has timed out, the agent stops PostgreSQL and \
+                If starting PostgreSQL on the leader has timed out, the agent stops PostgreSQL and \
                 releases the leader lock so that another member can take over.
                 """
             ) {
@@ -46,20 +46,6 @@ enum RunningJobRules {
                     return nil
                 }
                 return situation.decideIfFailoverIsPossible(.act(.cancelJob, because: .stoppedAfterStartTimeout))
-            },
-            Rule(
-                "promotion-stands-still",
-                """
-                If WAL replay makes no progress for 60 s during a promotion and another replica can take over, the \
-                agent cancels the promotion. A promotion that is still replaying WAL has no time limit.
-                """
-            ) { situation in
-                guard situation.job == .promote, situation.observation.job?.isIrreversible == true,
-                    situation.holdsLeaderLock, !situation.isPaused,
-                    let since = situation.ruleState.replayProgress?.since,
-                    situation.observation.now - since >= replayStallTimeout
-                else { return nil }
-                return situation.decideIfFailoverIsPossible(.act(.cancelJob, because: .promotionStalled))
             },
             Rule(
                 "lost-the-key",
@@ -138,14 +124,10 @@ enum RunningJobRules {
             },
         ])
 
-    /// How long WAL replay can make no progress before a promotion counts as stalled. The timeout is long because a
-    /// single WAL record can be slow to replay, for example if it removes thousands of files.
-    static let replayStallTimeout: Duration = .seconds(60)
-
-    /// Returns the timeout of the running start, or nil if the job does not start a primary.
+    /// Returns the timeout of the running start, or nil if the job does not start a primary, or a server that is promoted next.
     private static func startTimeout(_ situation: Situation) -> Duration? {
         switch situation.job {
-        case .start(.primary): situation.settings.primaryStartTimeout
+        case .start(.primary), .start(.standby(.nobody)): situation.settings.primaryStartTimeout
         case .restart(let limit) where situation.ruleState.role == .primary:
             limit ?? situation.settings.primaryStartTimeout
         default: nil
@@ -155,7 +137,9 @@ enum RunningJobRules {
     /// Returns how long PostgreSQL has been starting. For a restart, the time spent on the shutdown is excluded.
     private static func elapsedStartTime(_ situation: Situation) -> Duration {
         let began =
-            situation.job == .start(.primary) ? situation.observation.job?.since : situation.ruleState.startingSince
+            if case .start = situation.job { situation.observation.job?.since } else {
+                situation.ruleState.startingSince
+            }
         return situation.observation.now - (began ?? situation.observation.now)
     }
 

@@ -12,6 +12,9 @@ import PatroniSupport
 /// leader lock, so no other member takes over. The process title does not show whether a receiver is dead or slow, so
 /// a member's stalled sender is terminated only if the server remains the source of that WAL, as in a restart. A client
 /// that responds to keepalives but does not confirm the last LSN blocks the shutdown without any timeout.
+///
+/// Slowness alone never ends a shutdown, because the crash recovery would be slower. Only `primary_stop_timeout` does, or
+/// evidence that the shutdown cannot complete.
 package struct StopSupervision: Sendable, Hashable {
     /// A snapshot of the server's processes.
     package struct ProcessSnapshot: Sendable, Hashable {
@@ -26,8 +29,8 @@ package struct StopSupervision: Sendable, Hashable {
         package var archivingFile: String?
         /// Whether the only server process is a checkpointer that is not writing a checkpoint.
         package var hasOnlyIdleCheckpointer = false
-        /// The bytes that the checkpointer has written since its start, if that is known.
-        package var checkpointerBytesWritten: UInt64?
+        /// Whether a client session is suspended by SIGSTOP.
+        package var hasSuspendedClient = false
 
         package init(
             controlFileState: ControlState?, clientCount: Int = 0, walSenders: [WALSenderProcess] = [],
@@ -69,8 +72,7 @@ package struct StopSupervision: Sendable, Hashable {
     /// The reason for escalating a shutdown. The raw value is written to the agent's log.
     package enum EscalationCause: String, Sendable, Hashable {
         case primaryStopTimeoutExpired = "primary_stop_timeout has expired"
-        case clientsStillConnected = "client sessions did not terminate"
-        case overallTimeoutExpired = "the shutdown has made no progress for primary_start_timeout (minimum 60 s)"
+        case clientSuspended = "a client session is suspended (SIGSTOP)"
         case archiveCommandStalled = "the shutdown is blocked by archive_command"
         case interruptedCrashRestart = "PostgreSQL does not complete a shutdown that has interrupted its crash restart"
         case processesFrozen = "the server processes are suspended (SIGSTOP)"
@@ -84,18 +86,16 @@ package struct StopSupervision: Sendable, Hashable {
     /// first signal the sender tries to notify its replica.
     package static let resignalInterval: Duration = .seconds(1)
 
-    /// How long the shutdown waits for one WAL file to be archived once only the archiver remains. After a timeout,
-    /// PostgreSQL archives the file at its next start.
+    /// How long a shutdown that is not a handover waits for one WAL file to be archived once only the archiver remains.
+    /// PostgreSQL then archives the file at its next start, which it would not do as a replica.
     package static let archiveTimeout: Duration = .seconds(60)
 
     /// When the shutdown was requested.
     package var requestedAt: Moment
     /// The value of `primary_stop_timeout`, if it applies (HA-147).
     package var stopTimeout: Duration?
-    /// How long to wait for client sessions that ignore a fast shutdown. The value is `ttl`.
-    package var clientTimeout: Duration
-    /// How long the shutdown can take after the checkpointer's last write. It is derived from the start timeout.
-    package var overallTimeout: Duration
+    /// How long a suspended session or an idle checkpointer can block the shutdown. The value is `ttl`.
+    private let blockageTimeout: Duration
     /// Set for a handover, after which the receivers cannot get the remaining WAL from this server. Only the WAL
     /// senders with these PIDs can then be terminated.
     package var consumers: [Int32: ReplicationConsumer]?
@@ -105,8 +105,8 @@ package struct StopSupervision: Sendable, Hashable {
     private var lastShutdownProgressAt: Moment
     private var fileBeingArchived: FileBeingArchived?
     private var idleInRecoverySince: Moment?
-    private var checkpointerBytesWritten: UInt64?
-    private var lastCheckpointerWriteAt: Moment?
+    private var frozenSince: Moment?
+    private var clientSuspendedSince: Moment?
 
     private struct FileBeingArchived: Sendable, Hashable {
         var file: String
@@ -124,8 +124,7 @@ package struct StopSupervision: Sendable, Hashable {
     package init(_ mode: StopMode, requestedAt: Moment, settings: ClusterSettings, isPrimary: Bool) {
         self.requestedAt = requestedAt
         stopTimeout = isPrimary ? settings.effectiveStopTimeout : nil
-        clientTimeout = settings.ttl
-        overallTimeout = max(settings.primaryStartTimeout, .seconds(60))
+        blockageTimeout = settings.ttl
         immediateShutdownSince = mode == .immediate ? requestedAt : nil
         lastShutdownProgressAt = requestedAt
     }
@@ -155,21 +154,17 @@ package struct StopSupervision: Sendable, Hashable {
     }
 
     private func escalationCause(_ snapshot: ProcessSnapshot, _ now: Moment) -> EscalationCause? {
-        let taken = now - requestedAt
-        if let stopTimeout, taken >= stopTimeout { return .primaryStopTimeoutExpired }
-        if snapshot.isFrozen, taken >= Self.stallTimeout { return .processesFrozen }
-        if snapshot.clientCount > 0, taken >= clientTimeout { return .clientsStillConnected }
+        if let stopTimeout, now - requestedAt >= stopTimeout { return .primaryStopTimeoutExpired }
+        if let frozenSince, now - frozenSince >= Self.stallTimeout { return .processesFrozen }
+        if let clientSuspendedSince, now - clientSuspendedSince >= blockageTimeout { return .clientSuspended }
         // If PostgreSQL 15 or later receives the request while it restarts after a backend crash, it never signals its
         // checkpointer.
-        if let idleInRecoverySince, now - idleInRecoverySince >= clientTimeout { return .interruptedCrashRestart }
-        // Stop waiting for a slow archiver. `pg_control` already shows "shut down", so an immediate shutdown loses
-        // nothing.
-        if isShutdownCheckpointWritten, snapshot.clientCount == 0, snapshot.walSenders.isEmpty, let fileBeingArchived,
-            now - fileBeingArchived.since >= Self.archiveTimeout
-        {
-            return .archiveCommandStalled
-        }
-        return now - (lastCheckpointerWriteAt ?? requestedAt) >= overallTimeout ? .overallTimeoutExpired : nil
+        if let idleInRecoverySince, now - idleInRecoverySince >= blockageTimeout { return .interruptedCrashRestart }
+        // `pg_control` already shows "shut down", so an immediate shutdown causes no crash recovery.
+        guard consumers == nil, isShutdownCheckpointWritten, snapshot.clientCount == 0, snapshot.walSenders.isEmpty,
+            let fileBeingArchived
+        else { return nil }
+        return now - fileBeingArchived.since >= Self.archiveTimeout ? .archiveCommandStalled : nil
     }
 
     private mutating func record(_ snapshot: ProcessSnapshot, _ now: Moment) {
@@ -180,10 +175,8 @@ package struct StopSupervision: Sendable, Hashable {
             lastShutdownProgressAt = now
         }
         self.isShutdownCheckpointWritten = isShutDown
-        if let written = snapshot.checkpointerBytesWritten {
-            if written > checkpointerBytesWritten ?? written { lastCheckpointerWriteAt = now }
-            checkpointerBytesWritten = written
-        }
+        frozenSince = snapshot.isFrozen ? frozenSince ?? now : nil
+        clientSuspendedSince = snapshot.hasSuspendedClient ? clientSuspendedSince ?? now : nil
         let isRecovering = [.inArchiveRecovery, .inCrashRecovery].contains(snapshot.controlFileState)
         idleInRecoverySince = isRecovering && snapshot.hasOnlyIdleCheckpointer ? idleInRecoverySince ?? now : nil
         // The archive timeout restarts for each WAL file, so an archiver that makes progress is never interrupted.

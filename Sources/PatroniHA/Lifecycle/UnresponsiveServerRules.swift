@@ -12,16 +12,45 @@ enum UnresponsiveServerRules {
             Rule(
                 "give-way",
                 """
-                If the primary stays unresponsive and a replica can take over, the agent kills PostgreSQL after a \
-                final check. The old primary then cannot resume after the failover. The timeout is half of ttl, or \
-                typically 5 s if sealed failover (fast failover) is available.
+                If sealed failover (fast failover) is available and the primary has been unresponsive and inactive for \
+                typically 5 s, the agent kills PostgreSQL after a final check. This requires a replica whose storage works, \
+                that can commit without this member, and that /sync proves to have every acknowledged commit. With \
+                "sealed_failover: always", no such proof is required.
                 """
             ) { situation in
-                guard situation.holdsLeaderLock, !situation.isPaused, situation.ruleState.role == .primary,
-                    let since = situation.ruleState.unresponsiveSince,
-                    situation.observation.now - since >= timeoutBeforeKill(situation)
+                guard let timeout = situation.settings.earlyFailoverTimeout(in: situation.cluster),
+                    isLeaderUnresponsive(for: timeout, situation)
                 else { return nil }
-                return situation.decideIfFailoverIsPossible(killUnlessAlive(situation))
+                return situation.decideIfFailoverIsPossible(
+                    pendingStorageQuery(situation)
+                        ?? (hasBetterSuccessor(situation) ? killUnlessAlive(within: timeout, situation) : nil))
+            },
+            Rule(
+                "give-way-after-ttl",
+                """
+                If the primary has responded to no query and has been inactive for about ttl, the agent kills PostgreSQL \
+                after a final check. Patroni's leader lock would have expired by then. This requires a replica that can \
+                take over, and whose storage is not known to have stalled.
+                """
+            ) { situation in
+                let timeout = situation.settings.silentPrimaryTimeout
+                guard isLeaderUnresponsive(for: timeout, situation) else { return nil }
+                return situation.decideIfFailoverIsPossible(
+                    pendingStorageQuery(situation) ?? killIfSilent(for: timeout, situation))
+            },
+            Rule(
+                "manual-failover",
+                """
+                If the primary has been unresponsive for half of ttl and an operator has requested a manual failover, the \
+                agent kills PostgreSQL, because it could not shut down.
+                """
+            ) { situation in
+                guard let request = situation.failoverRequest, !request.isSwitchover,
+                    isLeaderUnresponsive(for: situation.settings.ttl / 2, situation)
+                else { return nil }
+                guard let peers = situation.facts.peers else { return situation.pendingPeerQuery }
+                return peers.contains { $0.name == request.candidate && situation.promotionObstacle(for: $0) == nil }
+                    ? .act(.startJob(.demote(.immediate)), because: .stoppedUnresponsivePrimary) : nil
             },
             Rule(
                 "primary-without-key",
@@ -45,36 +74,99 @@ enum UnresponsiveServerRules {
                 """
             ) { situation in
                 guard case .unresponsive(let why) = situation.server else { return nil }
-                let evidence =
-                    recentSignOfLife(situation).map { "; PostgreSQL is left running because \($0.text)" } ?? ""
-                return .endCycle(.serverUnresponsive(why + evidence), again: .seconds(1))
+                return .endCycle(.serverUnresponsive(why + reasonToKeepRunning(situation)), again: .seconds(1))
             },
         ])
 
+    private static func isLeaderUnresponsive(for timeout: Duration, _ situation: Situation) -> Bool {
+        guard situation.holdsLeaderLock, !situation.isPaused, situation.ruleState.role == .primary,
+            let since = situation.ruleState.unresponsiveSince
+        else { return false }
+        return situation.observation.now - since >= timeout
+    }
+
+    private static func runningReplicas(_ situation: Situation) -> [PeerStatus] {
+        (situation.facts.peers ?? []).filter { $0.response?.position != nil && $0.response?.isInRecovery == true }
+    }
+
+    private static func pendingStorageQuery(_ situation: Situation) -> Decision? {
+        situation.facts.storageOfPeers == nil ? .fetch(.storageOfPeers(runningReplicas(situation).map(\.name))) : nil
+    }
+
+    /// Members can share their storage, so only replicas that have just completed a write count as candidates, as voters
+    /// and as the successor's synchronous standby.
+    private static func hasBetterSuccessor(_ situation: Situation) -> Bool {
+        guard let cluster = situation.cluster else { return false }
+        let working = runningReplicas(situation).filter { situation.facts.storageOfPeers?[$0.name] == true }
+        let voters = working.filter { cluster.sync.hasStandby($0.name) && $0.response?.isUnconfirmedClone != true }
+        return (situation.settings.isSynchronous ? voters : working).contains { candidate in
+            let votes = voters.count { $0.response?.position ?? .zero <= candidate.response?.position ?? .zero }
+            return situation.canWinElection(candidate)
+                && (!situation.settings.isSynchronous || votes > cluster.sync.quorum)
+                && cluster.canCommit(afterPromoting: candidate.name, situation.settings) { member in
+                    working.contains { $0.name == member.name }
+                }
+        }
+    }
+
     /// Returns the decision to kill the unresponsive primary, unless one more liveness check finds it alive. That check
     /// runs after the slow queries of the other members, so that its result is current when the primary is killed.
-    private static func killUnlessAlive(_ situation: Situation) -> Decision? {
-        if situation.facts.ownPrimaryLiveness == nil { return .fetch(.ownPrimaryLiveness) }
-        return recentSignOfLife(situation) == nil
-            ? .act(.startJob(.demote(.immediate)), because: .stoppedUnresponsivePrimary) : nil
+    private static func killUnlessAlive(within timeout: Duration, _ situation: Situation) -> Decision? {
+        let lastSignOfLife: Moment?
+        switch situation.facts.ownPrimaryLiveness {
+        case nil: return .fetch(.ownPrimaryLiveness)
+        case .noSignOfLife: lastSignOfLife = nil
+        case .seen(_, let at): lastSignOfLife = at
+        case .respondedWithoutStorage(_, let at): lastSignOfLife = at
+        }
+        return situation.hasElapsed(lessThan: timeout, since: lastSignOfLife)
+            ? nil : .act(.startJob(.demote(.immediate)), because: .stoppedUnresponsivePrimary)
     }
 
-    private static func recentSignOfLife(_ situation: Situation) -> SignOfLife? {
-        guard case .seen(let sign, let at) = situation.facts.ownPrimaryLiveness,
-            situation.hasElapsed(lessThan: timeoutBeforeKill(situation), since: at)
-        else { return nil }
-        return sign
+    /// Patroni keeps a primary that responds, even if its storage has stalled. Its commits return with the storage.
+    private static func killIfSilent(for timeout: Duration, _ situation: Situation) -> Decision? {
+        let hasCandidate = runningReplicas(situation).contains {
+            situation.canWinElection($0) && situation.facts.storageOfPeers?[$0.name] != false
+        }
+        return hasCandidate && !hasRespondedWithoutStorage(situation)
+            ? killUnlessAlive(within: timeout, situation) : nil
     }
 
-    private static func timeoutBeforeKill(_ situation: Situation) -> Duration {
-        situation.settings.timeoutBeforeKillingPrimary(in: situation.cluster)
+    private static func hasRespondedWithoutStorage(_ situation: Situation) -> Bool {
+        guard case .respondedWithoutStorage(let at, _) = situation.facts.ownPrimaryLiveness else { return false }
+        return situation.hasElapsed(lessThan: situation.settings.silentPrimaryTimeout, since: at)
+    }
+
+    private static func reasonToKeepRunning(_ situation: Situation) -> String {
+        if case .seen(let sign, _) = situation.facts.ownPrimaryLiveness {
+            return "; PostgreSQL is left running because \(sign.text)"
+        }
+        if hasRespondedWithoutStorage(situation) {
+            return """
+                ; PostgreSQL is left running because a failover could lose commits. HINT: If the storage does not recover, \
+                run "patronictl failover".
+                """
+        }
+        let stalled = (situation.facts.storageOfPeers ?? [:]).filter { !$0.value }.keys.sorted().map(\.text)
+        return stalled.isEmpty
+            ? ""
+            : "; PostgreSQL is left running because the storage of \(stalled.joined(separator: ", ")) has also stalled"
     }
 }
 
 extension ClusterSettings {
-    /// How long a primary must be unresponsive and inactive before it is killed.
+    /// How long a primary must be unresponsive and inactive before it can be killed.
     package func timeoutBeforeKillingPrimary(in cluster: Cluster?) -> Duration {
-        cluster?.sealedFailoverObstacle(self) == nil
-            ? min(max(.seconds(5), effectiveSealedFailoverSilence), ttl / 2) : ttl / 2
+        earlyFailoverTimeout(in: cluster) ?? silentPrimaryTimeout
     }
+
+    /// Returns nil if no early failover is allowed.
+    fileprivate func earlyFailoverTimeout(in cluster: Cluster?) -> Duration? {
+        guard let cluster, cluster.sealedFailoverObstacle(self) == nil else { return nil }
+        return min(max(.seconds(5), effectiveSealedFailoverSilence), ttl / 2)
+    }
+
+    /// The time from the first unanswered query until `ttl` after the last answered one. Unless the primary is polled
+    /// between HA cycles, these two queries are `loop_wait` apart.
+    fileprivate var silentPrimaryTimeout: Duration { isSynchronous || takeoverListKey != nil ? ttl : ttl - loopWait }
 }

@@ -74,3 +74,22 @@ package struct SealedFailoverView: Sendable, Hashable, Codable {
 
     package init() {}
 }
+
+extension Situation {
+    var takeoverList: TakeoverList? { cluster?.takeoverList(settings) }
+
+    /// Whether this member has sealed against `leader`, that is, has committed to receive no more WAL from it. If the
+    /// DCS is unreachable, the seal is assumed to still apply.
+    func hasSealed(against leader: MemberName) -> Bool {
+        guard let seal = observation.sealedFailover.seal, seal.leader == leader else { return false }
+        return cluster.map(seal.applies) ?? true
+    }
+
+    /// Whether this member has stopped receiving WAL from the leader for a sealed failover, and the takeover list in
+    /// the DCS has not changed since.
+    var isSealed: Bool {
+        guard let seal = observation.sealedFailover.seal else { return false }
+        return observation.sealedFailover.isSealed && seal.leader == leader
+            && seal.takeoverListVersion == takeoverList?.versionQualifiedByKey
+    }
+}

@@ -229,6 +229,18 @@ enum SealedFailover {
             situation.watchdogProblem.map { .endCycle(.watchdogUnusable($0), again: .seconds(1)) }
         },
         Rule(
+            "cannot-commit",
+            """
+            In strict mode, this member takes over early only if a replica that could confirm its commits has also \
+            reported the leader as unreachable.
+            """
+        ) { situation in
+            guard let leader = situation.leader, let cluster = situation.cluster else { return nil }
+            return cluster.canCommit(afterPromoting: situation.me, situation.settings) {
+                $0.sealedFailoverStatus?.unreachableLeader == leader
+            } ? nil : .endCycle(.couldNotCommitAfterTakeover, again: .milliseconds(100))
+        },
+        Rule(
             "backing-off",
             """
             If this member's last promotion has just failed, the member leaves the takeover to another member \
@@ -363,24 +375,5 @@ enum SealedFailover {
         let isCompared = sealedStandbys(situation).allSatisfy { $0.sealedFailoverStatus?.comparesReplay == true }
         return isCompared && backlog != situation.replayBacklog
             ? backlog < situation.replayBacklog : other.name < situation.me
-    }
-}
-
-extension Situation {
-    var takeoverList: TakeoverList? { cluster?.takeoverList(settings) }
-
-    /// Whether this member has sealed against `leader`, that is, has committed to receive no more WAL from it. If the
-    /// DCS is unreachable, the seal is assumed to still apply.
-    func hasSealed(against leader: MemberName) -> Bool {
-        guard let seal = observation.sealedFailover.seal, seal.leader == leader else { return false }
-        return cluster.map(seal.applies) ?? true
-    }
-
-    /// Whether this member has stopped receiving WAL from the leader for a sealed failover, and the takeover list in
-    /// the DCS has not changed since.
-    var isSealed: Bool {
-        guard let seal = observation.sealedFailover.seal else { return false }
-        return observation.sealedFailover.isSealed && seal.leader == leader
-            && seal.takeoverListVersion == takeoverList?.versionQualifiedByKey
     }
 }

@@ -10,6 +10,8 @@ package enum SealedFailoverObstacle: Sendable, Hashable, CustomStringConvertible
     case standbyCluster
     /// `/sync` lists no standby that could take over.
     case noSynchronousStandby
+    /// In strict mode, no standby in `/sync` has another replica that could confirm its commits.
+    case successorCannotCommit
     /// `successors` lists no standby that could take over.
     case noStandbyInSuccessorsKey
     /// The leader has no fencer. With asynchronous replication, only the fencer prevents split-brain if the primary's
@@ -34,6 +36,8 @@ package enum SealedFailoverObstacle: Sendable, Hashable, CustomStringConvertible
         case .asynchronousReplication: "synchronous_mode is off"
         case .standbyCluster: "this is a standby cluster"
         case .noSynchronousStandby: "there is currently no synchronous standby"
+        case .successorCannotCommit:
+            "synchronous_mode_strict is on, and no other replica could confirm the commits of a promoted standby"
         case .noStandbyInSuccessorsKey:
             "no replica that is eligible for promotion is responding to the leader's heartbeats"
         case .leaderWithoutFencer:
@@ -77,6 +81,19 @@ extension Cluster {
         return failing.isEmpty || sync.standbys.count - failing.count >= needed ? nil : .heartbeatsFailing(failing)
     }
 
+    /// Returns whether the member could commit as the primary without the current leader. In strict mode, that needs
+    /// another replica for which `isAvailable` is true.
+    func canCommit(
+        afterPromoting name: MemberName, _ settings: ClusterSettings, isAvailable: (Member) -> Bool = { _ in true }
+    ) -> Bool {
+        guard settings.isSynchronous, settings.isSynchronousModeStrict else { return true }
+        let policy = CrossSitePolicy(settings.crossSiteMode, primarySite: members.first { $0.name.matches(name) }?.site)
+        return members.contains {
+            !$0.name.matches(name) && $0.name != leaderName && $0.isRunning && $0.tags.canBeSynchronous
+                && policy.allows($0.site) && isAvailable($0)
+        }
+    }
+
     package func sealedFailoverObstacle(_ settings: ClusterSettings) -> SealedFailoverObstacle? {
         if settings.isStandbyCluster { return .standbyCluster }
         if settings.synchronousMode == .off, !settings.allowsAsyncSealedFailover { return .asynchronousReplication }
@@ -84,7 +101,10 @@ extension Cluster {
         if settings.isPaused { return .maintenanceMode }
         let others = members.filter { $0.sealedFailoverStatus == nil }.map(\.name)
         if !others.isEmpty { return .unsupportedMembers(others) }
-        if settings.isSynchronous { return sync.standbys.isEmpty ? .noSynchronousStandby : nil }
+        if settings.isSynchronous {
+            if sync.standbys.isEmpty { return .noSynchronousStandby }
+            return sync.standbys.contains { canCommit(afterPromoting: $0, settings) } ? nil : .successorCannotCommit
+        }
         if !successors.standbys.isEmpty { return nil }
         return leaderMember?.fencingMechanisms?.hasPrefix("fencer") == false
             ? .leaderWithoutFencer : .noStandbyInSuccessorsKey

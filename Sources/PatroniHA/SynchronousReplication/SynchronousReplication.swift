@@ -249,6 +249,25 @@ package struct SynchronousReplication: Sendable, Hashable {
         return ready.count == picked.count ? .noChangeNeeded : .waitForStandbys
     }
 
+    /// In strict mode, returns the setting that lets the streaming members confirm commits while `/sync` cannot be written,
+    /// or nil to keep the setting. `/sync` must be known to list only this leader. No standby can then be elected, so
+    /// it does not matter which of them has a commit.
+    package mutating func standbyNamesWithoutDCS(_ input: StepInput) -> SynchronousNames? {
+        guard input.settings.isSynchronousModeStrict, !input.settings.usesWildcardInStrictMode else { return nil }
+        let others =
+            input.settings.useSlots
+            ? input.status.streams.filter { $0.isOtherClientUsingMemberName && $0.isStreaming } : []
+        var members = input
+        if !others.isEmpty { members.status.streams.removeAll(where: \.isOtherClientUsingMemberName) }
+        streamingMembers.update(members)
+        let inForce = namesCache.parse(input.status.standbyNames)
+        guard let names = streamingMembers.standbyNames(members),
+            inForce.names.count(where: { names.names.contains(where: $0.matches) })
+                < max(1, inForce.requiredConfirmations)
+        else { return nil }
+        return names.addingConfirmations(forImpostors: others.map(\.name))
+    }
+
     /// Records that a new `synchronous_standby_names` took effect. Standbys that `/sync` does not list yet must catch
     /// up to the current LSN first, because they might lack earlier commits.
     package mutating func recordStandbyNamesApplied(_ names: SynchronousNames) {

@@ -18,8 +18,8 @@ struct CycleLayer {
         operations: OperationLayer
     ) {
         clusterObserver = ClusterObserver(
-            config: state.config, cluster: state.cluster, jobs: state.jobs, lease: state.lease,
-            leaseKeeper: leadership.leaseKeeper, applier: services.configApplier,
+            config: state.config, cluster: state.cluster, jobs: state.jobs, ruleState: state.ruleState,
+            lease: state.lease, leaseKeeper: leadership.leaseKeeper, applier: services.configApplier,
             rollback: leadership.dcsRollbackHandler,
             failsafe: state.failsafe, takeoverLists: state.takeoverLists, leaderMonitor: status.leaderMonitor,
             walReceiver: status.walReceiver, dcs: ports.dcs, time: ports.time, log: ports.logger)
@@ -59,7 +59,7 @@ struct CycleLayer {
             upgrades: operations.upgrades.supervisor, restores: operations.restores.supervisor,
             claims: OperationClaimKeeper(cluster: state.cluster, lease: state.lease, dcs: ports.dcs, time: ports.time),
             rollbackHandler: leadership.dcsRollbackHandler, citusCoordinator: status.citusCoordinator,
-            walReceiver: status.walReceiver, cascade: status.cascade,
+            walReceiver: status.walReceiver, cascade: status.cascade, reboot: status.rebootVerifier,
             observations: leadership.observationBuilder, notifications: notifications, stateFiles: services.stateFiles,
             syncReplication: leadership.syncReplication, applier: services.configApplier, time: ports.time)
         haCycle = HACycle(

@@ -1,11 +1,14 @@
 // The components that determine and publish this member's status.
 
+import PatroniClusterModel
 import PatroniPorts
 
 struct StatusLayer {
     let leaderMonitor: LeaderMonitor
     let sealKeeper: SealKeeper
     let memberKeyGuard: MemberKeyGuard
+    let rebootVerifier: RebootVerifier
+    let rebootWitness: RebootWitness
     let walReceiver: WALReceiverMonitor
     let cascade: CascadeMonitor
     let citusWorker: CitusWorker
@@ -28,6 +31,12 @@ struct StatusLayer {
         memberKeyGuard = MemberKeyGuard(
             instance: ports.instance, config: state.config, cluster: state.cluster, postgres: state.postgres,
             lease: state.lease, dcs: ports.dcs, time: ports.time, log: ports.logger)
+        rebootVerifier = RebootVerifier(
+            config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
+            requests: state.requests, duplicates: memberKeyGuard, wakeUp: state.wakeUp, agentID: ports.instance.id,
+            dcs: ports.dcs, peers: ports.peers, monitor: ports.server.monitor, time: ports.time, log: ports.logger)
+        rebootWitness = RebootWitness(
+            cluster: state.cluster, peers: ports.peers, replication: ports.server.replication, time: ports.time)
         walReceiver = WALReceiverMonitor(
             config: state.config, cluster: state.cluster, ruleState: state.ruleState, jobs: state.jobs,
             wakeUp: state.wakeUp,

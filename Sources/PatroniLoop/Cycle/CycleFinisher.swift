@@ -29,6 +29,7 @@ final class CycleFinisher {
     private let citusCoordinator: CitusCoordinator
     private let walReceiver: WALReceiverMonitor
     private let cascade: CascadeMonitor
+    private let reboot: RebootVerifier
     private let observations: ObservationBuilder
     private let notifications: NotificationService
     private let stateFiles: StateFiles
@@ -43,7 +44,7 @@ final class CycleFinisher {
         upgradeFiles: UpgradeFiles, upgrades: ReplacementSupervisor<MajorUpgrade>,
         restores: ReplacementSupervisor<ClusterRestore>, claims: OperationClaimKeeper,
         rollbackHandler: DCSRollbackHandler, citusCoordinator: CitusCoordinator,
-        walReceiver: WALReceiverMonitor, cascade: CascadeMonitor,
+        walReceiver: WALReceiverMonitor, cascade: CascadeMonitor, reboot: RebootVerifier,
         observations: ObservationBuilder, notifications: NotificationService, stateFiles: StateFiles,
         syncReplication: SyncReplicationManager, applier: ConfigurationApplier, time: any TimeSource
     ) {
@@ -66,6 +67,7 @@ final class CycleFinisher {
         self.citusCoordinator = citusCoordinator
         self.walReceiver = walReceiver
         self.cascade = cascade
+        self.reboot = reboot
         self.observations = observations
         self.notifications = notifications
         self.stateFiles = stateFiles
@@ -90,6 +92,7 @@ final class CycleFinisher {
         // Publish only if the DCS has responded in this cycle. There is no time to wait for a second DCS timeout
         // (HA-043).
         if cluster.current != nil, cycle.facts.failsafeResponses == nil { await publisher.publishToDCS() }
+        if cluster.current != nil { reboot.startIfNeeded() }
         slotMaintenance.reconcile()
         upgradeFiles.deleteRedundantDataInBackground()
         rollbackHandler.rewritePlansInBackground()

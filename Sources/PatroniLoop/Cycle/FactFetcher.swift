@@ -45,6 +45,7 @@ final class FactFetcher {
             return .membersReachingLeader(
                 await peers.membersReaching(leader, among: members, by: now + .milliseconds(500)))
         case .ownPrimaryLiveness: return .ownPrimaryLiveness(await monitor.checkLiveness(by: now + .milliseconds(800)))
+        case .storageOfPeers(let names): return .storageOfPeers(await storage(of: names))
         case .serverOfFormerLeader(let name):
             let saved = cluster.rollbackDetector.lastSeen.unfencedLeader
             guard let member = cluster.lastKnownMember(name) ?? saved else {
@@ -58,6 +59,13 @@ final class FactFetcher {
             }
             return .upstreamSettingsChecked(state ?? .upToDate)
         }
+    }
+
+    private func storage(of names: [MemberName]) async -> [MemberName: Bool] {
+        let (peers, deadline) = (peers, now + .seconds(2))
+        return await names.compactMap(cluster.lastKnownMember).queryAll {
+            await peers.probe(.storage, on: $0, by: deadline)?.isStorageWritable
+        }.compactMapValues(\.self)
     }
 
     private func peerStatuses() async -> [PeerStatus] {

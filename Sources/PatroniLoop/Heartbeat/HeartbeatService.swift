@@ -81,7 +81,7 @@ final class HeartbeatService {
     /// might still use the old settings, or might have taken over already.
     private var areHeartbeatsNeeded: Bool {
         if lease.allowsWrites {
-            return takeoverLists.allowsSealing || writeDeadlines.isEarlyTakeoverPossible
+            return takeoverLists.sendsHeartbeats || writeDeadlines.isEarlyTakeoverPossible
                 || suspension.isSuspensionRequiredOrInEffect
         }
         return takeoverLists.isSealedFailoverActive && leaderMonitor.lastHeartbeatSender != nil
@@ -291,7 +291,7 @@ final class HeartbeatService {
             let outcome = await dcs.writeSync(
                 state, ifVersion: sync.version, by: sent + Heartbeat.noTakeoverPromiseDuration / 2)
             isRewritingSyncKey = false
-            syncPlanner.recordWrite(outcome)
+            syncPlanner.recordWrite(of: state, outcome)
             switch outcome {
             case .written(let version):
                 if cluster.current?.sync == sync, let version { cluster.recordWrite(state, version: version) }

@@ -100,6 +100,7 @@ final class SuspensionController {
     /// Resumes PostgreSQL, unless it is being demoted or the lease has expired.
     func resume(isolation: isolated any Actor = #isolation) async {
         if jobs.isDemoting || state.wasSuspendedByPreviousAgent && !lease.isValid { return }
+        if !isSignalling, fencing.takeFencerSuspension() { state.markSuspended() }
         let start = state.end()
         if start != nil { fencing.refreshDeadlines(isSuspended: isPostgresSuspended) }
         await sendPendingSignals()

@@ -51,6 +51,13 @@ final class TakeoverLists {
         return cluster.lastKnown?.sealedFailoverObstacle(settings)?.isEmptyTakeoverList ?? true
     }
 
+    /// Whether this leader sends heartbeats. They also detect a failed standby, which is useful even if no standby could
+    /// commit after a takeover.
+    var sendsHeartbeats: Bool {
+        allowsSealing
+            || isSealedFailoverActive && cluster.lastKnown?.sealedFailoverObstacle(settings) == .successorCannotCommit
+    }
+
     /// Whether PostgreSQL must be suspended, because a standby might take over.
     var requiresSuspension: Bool { writeDeadlines.mustSuspendWrites(at: now, me: me) }
 

@@ -57,6 +57,10 @@ final class MemberKeyGuard {
         return detector.conflict == .originalAgentIsRunning
     }
 
+    var needsEvidenceOfReboot: Bool { detector.needsEvidenceOfReboot(at: now) }
+    func recordLockRetained() { detector.recordLockRetained(at: now, ttl: settings.ttl) }
+    func record(_ evidence: PreviousAgentEvidence) { detector.record(evidence) }
+
     /// Prevents an older member key in a restored DCS from being mistaken for another agent's key.
     func recordDCSRollback() { detector.resetAfterDCSRollback() }
 

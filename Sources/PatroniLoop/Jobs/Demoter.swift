@@ -47,7 +47,7 @@ final class Demoter {
         var role = ruleState.role
         switch demotion {
         case .graceful(let request): return try await switchover.handOver(for: request)
-        case .withoutDCS: try await stopBeforeLeaseExpires(demotion.stopMode)
+        case .withoutDCS: try await shutdown.stopWithoutHandover()
         case .immediate:
             // A hung server is killed, so that the next primary does not have to wait for it.
             let isHung = if case .unresponsive = postgres.status { true } else { false }
@@ -58,27 +58,16 @@ final class Demoter {
             if !lease.isValid { role = .demoted }
         case .immediateWithoutLock:
             leaseKeeper.endLeaseWithoutReleasingLock()
-            try await stopBeforeLeaseExpires(demotion.stopMode)
+            // A restart or an operator might have begun a shutdown.
+            if await postmaster.isFenced() {
+                try await shutdown.stopWithoutHandover()
+            } else {
+                try await postmaster.stop(.immediate, by: now + .seconds(2))
+            }
         }
         leaseKeeper.record(.writesStopped)
         await callbacks.didStop(as: role)
         return .succeeded
-    }
-
-    /// Stops PostgreSQL in `mode`, and escalates to immediate mode when the lease is about to expire.
-    private func stopBeforeLeaseExpires(_ mode: StopMode) async throws(JobFailure) {
-        var escalation = now + .seconds(2)
-        var deadline = escalation + .seconds(2)
-        if let expiry = lease.expiry {
-            escalation = max(expiry - Timeouts.stopMarginBeforeLeaseExpiry, now + .milliseconds(500))
-            deadline = max(expiry - .seconds(1), escalation + .milliseconds(500))
-        }
-        do throws(JobFailure) {
-            try await postmaster.stop(mode, by: escalation)
-        } catch {
-            log.error("could not stop PostgreSQL in time, escalating to an immediate shutdown: \(error)")
-            try await postmaster.stop(.immediate, by: max(deadline, now + .milliseconds(500)))
-        }
     }
 
     /// Stops the primary so that this cluster can become a standby cluster. The new primary cluster must receive this

@@ -10,8 +10,8 @@ import PatroniPorts
 import PatroniSupport
 
 final class Promoter {
-    /// PostgreSQL first replays all received WAL, so the promotion has no effective timeout. The rules cancel a promotion that
-    /// stalls while another candidate is available.
+    /// PostgreSQL first replays all received WAL, so the promotion has no effective timeout. What slows it, such as
+    /// the archive, would slow another candidate too.
     private static let promotionTimeout: Duration = .seconds(365 * 86_400)
 
     private let config: ActiveConfiguration
@@ -205,7 +205,7 @@ final class Promoter {
         _ state: SyncState, ifVersion version: KeyVersion?, isolation: isolated any Actor = #isolation
     ) async -> Promotion.Event {
         if lease.current.raceSnapshot?.syncWrittenInSealedFailover == state.recording(settings.crossSiteMode) {
-            syncPlanner.recordWrite(.written(nil))
+            syncPlanner.recordWrite(of: state, .written(nil))
             return .syncWritten(.written(nil), isOurs: true)
         }
         let outcome = await syncReplication.writeSyncKey(state, ifVersion: version)

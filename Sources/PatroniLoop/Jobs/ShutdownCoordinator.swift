@@ -104,6 +104,21 @@ final class ShutdownCoordinator {
         return result.handoverFailure
     }
 
+    /// Stops PostgreSQL without releasing the leader lock. The lease ends as soon as PostgreSQL can no longer commit, and
+    /// the shutdown then takes as long as it needs, so that the replicas receive all WAL.
+    func stopWithoutHandover(isolation: isolated any Actor = #isolation) async throws(JobFailure) {
+        let latest = lease.expiry.map { $0 - Timeouts.fencingMarginBeforeLeaseExpiry } ?? now + .seconds(2)
+        let fencingTime = max(latest, now + .milliseconds(500))
+        let result = StopResult()
+        beginFastShutdown(
+            after: observations.current(), requestBy: now + (fencingTime - now) / 2, reportingTo: result)
+        await fence(result) { fencingTime }
+        leaseKeeper.endLeaseWithoutReleasingLock()
+        while true {
+            if let outcome = await result.value(by: now + .seconds(10), time: time) { return try outcome.get() }
+        }
+    }
+
     private func run(
         _ observation: Observation, purpose: ShutdownSequence.Purpose, isolation: isolated any Actor = #isolation
     )
@@ -129,6 +144,9 @@ final class ShutdownCoordinator {
                     await citusWorker.pauseClients()
                 }
                 beginFastShutdown(after: observation, reportingTo: stopResult)
+                if wasLeader {
+                    Task { await fence(stopResult, at: { self.lease.fencingTime }, isolation: isolation) }
+                }
                 event = .stopRequested
             case .waitForCheckpointOrExit(let timeout):
                 event = await waitForShutdownCheckpointOrExit(
@@ -174,16 +192,19 @@ final class ShutdownCoordinator {
 
     /// A primary delivers all its WAL before it exits, because another member might take over.
     private func beginFastShutdown(
-        after observation: Observation, reportingTo result: StopResult, isolation: isolated any Actor = #isolation
+        after observation: Observation, requestBy deadline: Moment? = nil, reportingTo result: StopResult,
+        isolation: isolated any Actor = #isolation
     ) {
         stopInBackground(reportingTo: result) { () async throws(JobFailure) in
-            guard observation.isOrWasPrimary else { return try await self.postmaster.stop(.fast, by: nil) }
+            guard observation.isOrWasPrimary || deadline != nil else {
+                return try await self.postmaster.stop(.fast, by: nil)
+            }
             let supervision = observation.clusterForHandover.map {
                 self.handover.startTerminatingStalledSenders(in: $0, isolation: isolation)
             }
             defer { supervision?.cancel() }
             let members = observation.clusterForHandover?.members.map(\.name) ?? []
-            try await self.postmaster.stopKeepingWALSenders(of: members)
+            try await self.postmaster.stopKeepingWALSenders(of: members, requestBy: deadline)
         }
     }
 
@@ -200,14 +221,33 @@ final class ShutdownCoordinator {
         }
     }
 
-    /// Waits for the shutdown checkpoint, the postmaster's exit or the timeout. If the leader's lease is about to
-    /// expire before the checkpoint is written, PostgreSQL is stopped in immediate mode.
+    /// Returns when the shutdown has ended all commits. If a process could still commit at `fencingTime`, PostgreSQL is
+    /// stopped in immediate mode.
+    private func fence(
+        _ result: StopResult, at fencingTime: () -> Moment?, isolation: isolated any Actor = #isolation
+    ) async {
+        while result.resolvedValue == nil {
+            if await postmaster.isFenced() { return leaseKeeper.record(.writesStopped) }
+            if let due = fencingTime(), now >= due, result.resolvedValue == nil {
+                log.error(
+                    """
+                    the leader lock is about to expire and PostgreSQL can still commit, escalating to an immediate \
+                    shutdown
+                    """)
+                return stopInBackground(reportingTo: result) { () async throws(JobFailure) in
+                    try await self.postmaster.stop(.immediate, by: self.now + .seconds(1))
+                }
+            }
+            _ = await result.value(by: now + .milliseconds(100), time: time)
+        }
+    }
+
+    /// Waits for the shutdown checkpoint, the postmaster's exit or the timeout.
     private func waitForShutdownCheckpointOrExit(
         _ stopResult: StopResult, timeout: Duration?, hasCheckpoint: Bool, wasLeader: Bool,
         isolation: isolated any Actor = #isolation
     ) async -> ShutdownSequence.Event {
         let deadline = timeout.map { now + $0 }
-        var isEscalated = false
         var stoppingStateDue = wasLeader || jobs.isDemoting ? nil : now + Self.stoppingStateDelay
         while true {
             switch stopResult.resolvedValue {
@@ -223,19 +263,6 @@ final class ShutdownCoordinator {
                 stoppingStateDue = nil
                 memberStatus.recordShutdownInProgress()
                 await publishStatus()
-            }
-            if wasLeader, !hasCheckpoint, !isEscalated, lease.isAboutToExpire {
-                isEscalated = true
-                log.error(
-                    """
-                    the leader lock is about to expire and PostgreSQL is still running, escalating to an immediate \
-                    shutdown
-                    """
-                )
-                stopInBackground(reportingTo: stopResult) { () async throws(JobFailure) in
-                    let deadline = self.now + Timeouts.stopMarginBeforeLeaseExpiry - .seconds(1)
-                    try await self.postmaster.stop(.immediate, by: deadline)
-                }
             }
             await sleepEvenIfCancelled(for: .milliseconds(10))
         }

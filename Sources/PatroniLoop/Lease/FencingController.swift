@@ -59,6 +59,9 @@ final class FencingController {
 
     func clearFencerSuspensionDeadline() { leaseGuard.setSuspensionDeadline(nil) }
 
+    /// Returns true once after the fencer has suspended PostgreSQL, which it does after a freeze of the host.
+    func takeFencerSuspension() -> Bool { leaseGuard.takeSuspension() }
+
     /// Logs and records that the fencer has killed PostgreSQL, if it has done so since the last call.
     func reportFencing() {
         guard let fencing = leaseGuard.takeFencingEvent() else { return }

@@ -51,6 +51,11 @@ final class LeaseStatus {
         return expiry.map { now >= $0 - Timeouts.stopMarginBeforeLeaseExpiry } ?? true
     }
 
+    /// When a shutdown that still allows commits must be escalated. Nil in maintenance mode.
+    var fencingTime: Moment? {
+        settings.isPaused ? nil : expiry.map { $0 - Timeouts.fencingMarginBeforeLeaseExpiry } ?? now
+    }
+
     /// The leader that this member has accepted in failsafe mode, while that promise is valid.
     var failsafeLeader: MemberName? { current.failsafePromiseRecipient(at: now, me: me) }
 
@@ -261,7 +266,7 @@ final class LeaseKeeper {
         case promotionSignalled
         /// This member runs in the leader's role, so the leader race is over.
         case leadershipEstablished
-        /// PostgreSQL has written its last WAL record.
+        /// PostgreSQL is shutting down and can no longer commit.
         case writesStopped
         /// PostgreSQL has stopped or is deliberately left running, so it must not be fenced.
         case fencingUnneeded

@@ -11,6 +11,7 @@ final class ClusterObserver {
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
     private let jobs: JobStatus
+    private let ruleState: RuleStateHolder
     private let lease: LeaseStatus
     private let leaseKeeper: LeaseKeeper
     private let applier: ConfigurationApplier
@@ -24,8 +25,8 @@ final class ClusterObserver {
     private let log: Logger
 
     init(
-        config: ActiveConfiguration, cluster: ClusterCache, jobs: JobStatus, lease: LeaseStatus,
-        leaseKeeper: LeaseKeeper,
+        config: ActiveConfiguration, cluster: ClusterCache, jobs: JobStatus, ruleState: RuleStateHolder,
+        lease: LeaseStatus, leaseKeeper: LeaseKeeper,
         applier: ConfigurationApplier, rollback: DCSRollbackHandler, failsafe: FailsafeMembership,
         takeoverLists: TakeoverLists, leaderMonitor: LeaderMonitor, walReceiver: WALReceiverMonitor,
         dcs: any DCSClient, time: any TimeSource, log: Logger
@@ -33,6 +34,7 @@ final class ClusterObserver {
         self.config = config
         self.cluster = cluster
         self.jobs = jobs
+        self.ruleState = ruleState
         self.lease = lease
         self.leaseKeeper = leaseKeeper
         self.applier = applier
@@ -53,13 +55,20 @@ final class ClusterObserver {
     /// Reads the DCS for the cycle that began at `start` (HA-019).
     func observe(startedAt start: Moment, isolation: isolated any Actor = #isolation) async -> DCSView {
         do throws(DCSError) {
-            let state = try await readDetectingRollback(by: lease.dcsRequestDeadline())
+            let state = try await readDetectingRollback(by: nextReadDeadline())
             await passToComponents(state, requestedAt: start)
             return .cluster(state)
         } catch {
             cluster.markDCSUnreachable()
             return .unreachable(error)
         }
+    }
+
+    /// A primary that is demoted in a DCS outage restarts read-only in the next cycle, which a read must not delay.
+    private func nextReadDeadline() -> Moment {
+        let isRestartDue = ruleState.role == .demoted && jobs.isIdle && ruleState.current.startFailure == nil
+        let isUrgent = cluster.current == nil && (jobs.isDemoting || isRestartDue)
+        return isUrgent ? min(now + .milliseconds(500), lease.dcsRequestDeadline()) : lease.dcsRequestDeadline()
     }
 
     private func readDetectingRollback(by deadline: Moment) async throws(DCSError) -> Cluster {

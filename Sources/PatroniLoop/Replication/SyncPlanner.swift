@@ -12,6 +12,10 @@ final class SyncPlanner {
     /// The end of the grace period in which synchronous standbys can reconnect to a new primary (HA-191).
     private(set) var standbyReconnectDeadline: Moment?
 
+    /// Whether `/sync` names only this leader, and no write that lists a standby can still take effect. It outlasts
+    /// ``reset()``, which every DCS outage causes.
+    private(set) var isSyncKeyWithoutStandbys = false
+
     private let config: ActiveConfiguration
     private let heartbeats: HeartbeatFailures
     private let time: any TimeSource
@@ -37,14 +41,9 @@ final class SyncPlanner {
     /// Returns the next step towards the desired synchronous replication state. Also logs a warning when a standby
     /// stalls, or when another client starts streaming under a standby's name.
     func nextStep(in cluster: Cluster, status: SynchronousStatus) -> SynchronousReplication.Step {
-        var view = SynchronousReplication.StepInput(
-            me: me, site: config.local.site, settings: settings, members: cluster.members, sync: cluster.sync,
-            status: status, now: now,
-            reconnectDeadline: standbyReconnectDeadline)
-        view.heartbeatAges = heartbeats.heartbeatAges(at: now)
-        view.retainedSlots = cluster.status.retainedSlots ?? []
+        if !listsOnlyThisLeader(cluster.sync) { isSyncKeyWithoutStandbys = false }
         let previous = plan
-        let step = plan.nextStep(view)
+        let step = plan.nextStep(input(cluster, status))
         if plan.lacksRequiredStandby, !previous.lacksRequiredStandby {
             log.warning(
                 """
@@ -77,6 +76,24 @@ final class SyncPlanner {
         return step
     }
 
+    /// See ``SynchronousReplication/standbyNamesWithoutDCS(_:)``.
+    func standbyNamesWithoutDCS(in cluster: Cluster, status: SynchronousStatus) -> SynchronousNames? {
+        isSyncKeyWithoutStandbys ? plan.standbyNamesWithoutDCS(input(cluster, status)) : nil
+    }
+
+    private func input(_ cluster: Cluster, _ status: SynchronousStatus) -> SynchronousReplication.StepInput {
+        var input = SynchronousReplication.StepInput(
+            me: me, site: config.local.site, settings: settings, members: cluster.members, sync: cluster.sync,
+            status: status, now: now, reconnectDeadline: standbyReconnectDeadline)
+        input.heartbeatAges = heartbeats.heartbeatAges(at: now)
+        input.retainedSlots = cluster.status.retainedSlots ?? []
+        return input
+    }
+
+    private func listsOnlyThisLeader(_ sync: SyncState) -> Bool {
+        sync.leader?.matches(me) == true && sync.standbys.isEmpty
+    }
+
     /// Returns how soon `standbys` must be checked again: within a second, or when the heartbeats of one of them time out.
     func pollInterval(for standbys: [MemberName]) -> Duration {
         let ages = heartbeats.heartbeatAges(at: now)
@@ -85,7 +102,11 @@ final class SyncPlanner {
     }
 
     /// Records the outcome of a write to `/sync`.
-    func recordWrite(_ outcome: WriteOutcome) { plan.recordSyncKeyWrite(outcome) }
+    func recordWrite(of sync: SyncState, _ outcome: WriteOutcome) {
+        plan.recordSyncKeyWrite(outcome)
+        isSyncKeyWithoutStandbys = listsOnlyThisLeader(sync) && (outcome.isWritten || isSyncKeyWithoutStandbys)
+    }
+
     func recordStandbyNamesApplied(_ names: SynchronousNames) { plan.recordStandbyNamesApplied(names) }
     func recordStandbyNamesNotApplied() { plan.recordStandbyNamesUnconfirmed() }
     func recordStandbyNamesForPromotion(_ names: SynchronousStandbyNamesSource) {

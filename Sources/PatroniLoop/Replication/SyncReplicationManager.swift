@@ -102,6 +102,7 @@ final class SyncReplicationManager {
             // primary starts with.
             if !jobs.isPromoting { syncPlanner.reset() }
             await presetStandbyNamesForPromotion()
+            if cluster.current == nil { await resumeCommitsWithoutDCS() }
             return nil
         }
         while lease.isValid, jobs.isIdle, let state = cluster.current {
@@ -116,7 +117,10 @@ final class SyncReplicationManager {
             case .noChangeNeeded: return nil
             case .restoreConfiguredStandbyNames: return await restoreConfiguredStandbyNames() ? nil : .seconds(1)
             case .writeSyncKey(let sync, let cause):
-                guard await publish(sync, replacing: state.sync, because: cause) else { return .seconds(1) }
+                guard await publish(sync, replacing: state.sync, because: cause) else {
+                    await resumeCommitsWithoutDCS()
+                    return .seconds(1)
+                }
             case .setSynchronousStandbyNames(let names):
                 guard await apply(names) else { return .seconds(1) }
             case .waitForStandbys: await time.sleep(until: now + .milliseconds(50))
@@ -124,6 +128,16 @@ final class SyncReplicationManager {
             if now >= deadline { return .seconds(1) }
         }
         return nil
+    }
+
+    /// In strict mode, lets a standby that has returned confirm commits although `/sync` cannot be written.
+    private func resumeCommitsWithoutDCS() async {
+        guard settings.managesSynchronousStandbys, settings.isSynchronousModeStrict,
+            syncPlanner.isSyncKeyWithoutStandbys,
+            postgres.status.isPrimary, let state = cluster.lastKnown, let status = await queryStatus(), lease.isValid,
+            jobs.isIdle, let names = syncPlanner.standbyNamesWithoutDCS(in: state, status: status)
+        else { return }
+        _ = await apply(names)
     }
 
     // MARK: The /sync key
@@ -146,7 +160,7 @@ final class SyncReplicationManager {
         }
         let state = state.recording(settings.crossSiteMode)
         let outcome = await dcs.writeSync(state, ifVersion: version, by: lease.dcsRequestDeadline())
-        syncPlanner.recordWrite(outcome)
+        syncPlanner.recordWrite(of: state, outcome)
         await heartbeats.handleTakeoverListWrite(TakeoverList(state), outcome: outcome)
         if case .written(let written?) = outcome { cluster.recordWrite(state, version: written) }
         return outcome

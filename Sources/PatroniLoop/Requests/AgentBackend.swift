@@ -132,5 +132,13 @@ package struct AgentBackend: APIBackend {
     package func handleStepDown(of leader: MemberName, leaseID: String?) async {
         await agent.handleStepDown(of: leader, leaseID: leaseID)
     }
+    package func run(_ probe: MemberProbe) async -> MemberProbe.Result {
+        switch probe {
+        case .storage:
+            .init(isStorageWritable: await ports.server.monitor.isStorageWritable(by: ports.time.now + .seconds(1)))
+        case .agent: .init(agentID: ports.instance.id)
+        case .agentAtAddress(let name): .init(agentID: await agent.identifyAgent(atAddressOf: name))
+        }
+    }
     package func reachableLeader() async -> MemberName? { await agent.responsiveLeader }
 }

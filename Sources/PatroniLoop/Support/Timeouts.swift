@@ -1,8 +1,8 @@
 // The PostgreSQL timeouts that several components share.
 
 /// Work that grows with the data has no fixed timeout. A base backup, a rewind, a recovery, pg_upgrade and the work on a
-/// logical slot run until they end or are cancelled. A shutdown, a promotion, archiving, a backup and a restore time out
-/// only if they make no progress. The other constants, here and in other modules, are of these kinds:
+/// logical slot run until they end or are cancelled. So do a shutdown and a promotion. Archiving, a backup and a restore time
+/// out only if they make no progress. The other constants, here and in other modules, are of these kinds:
 ///
 /// | Constant | Why it suits a large database |
 /// |---|---|
@@ -28,6 +28,9 @@ enum Timeouts {
     static let immediateStop: Duration = .seconds(3)
     /// The timeout of an immediate shutdown of a primary that has already failed to respond for several seconds.
     static let hungServerStop: Duration = .seconds(1)
-    /// PostgreSQL is stopped in immediate mode this long before the lease expires, and is killed one second before it expires.
+    /// The work that precedes a shutdown ends this long before the lease expires.
     static let stopMarginBeforeLeaseExpiry: Duration = .seconds(3)
+    /// A server that can still commit is stopped in immediate mode this long before the lease expires, and is killed one
+    /// second later.
+    static let fencingMarginBeforeLeaseExpiry: Duration = .seconds(2)
 }

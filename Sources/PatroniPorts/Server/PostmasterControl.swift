@@ -14,11 +14,16 @@ package protocol PostmasterControl: Sendable {
     /// Performs a fast shutdown that terminates no WAL sender of these members, and waits for the server to exit. Other
     /// replication clients are disconnected only if they make no progress. Use it if the receivers cannot get the
     /// remaining WAL from this server later. PostgreSQL ends a dead connection after `wal_sender_timeout`.
-    func stopKeepingWALSenders(of members: [MemberName]) async throws(JobFailure)
-    /// Like ``stopKeepingWALSenders(of:)``, and also keeps the evidence of what the logical consumers have confirmed. A
+    ///
+    /// If `requestDeadline` is set, `before_stop` and the other preparations end before that time.
+    func stopKeepingWALSenders(of members: [MemberName], requestBy requestDeadline: Moment?) async throws(JobFailure)
+    /// Returns whether the server has stopped, or is in a fast shutdown with no process left that could commit. Such a
+    /// server is allowed to outlive the lease. Call it only if the server is meant to stop.
+    func isFenced() async -> Bool
+    /// Like ``stopKeepingWALSenders(of:requestBy:)``, and also keeps the evidence of what the logical consumers have confirmed. A
     /// major upgrade migrates a slot only if its consumer has every change.
     func stopForUpgrade(keepingWALSendersOf members: [MemberName]) async throws(JobFailure)
-    /// During ``stopKeepingWALSenders(of:)``, terminates the physical WAL senders of these members. A sender that has sent
+    /// During ``stopKeepingWALSenders(of:requestBy:)``, terminates the physical WAL senders of these members. A sender that has sent
     /// WAL since the previous call is spared.
     func terminateWALSenders(of members: [MemberName]) async
     /// Runs `CHECKPOINT` and waits for it to complete.

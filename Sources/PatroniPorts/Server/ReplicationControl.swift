@@ -16,6 +16,8 @@ package protocol ReplicationControl: Sendable {
     func terminateSessionsBlockingReplay(by deadline: Moment) async
     /// Makes a replica that is waiting to reconnect to its upstream retry immediately.
     func reconnectWALReceiverNow() async
+    /// Terminates the WAL receiver, which PostgreSQL then starts again. Returns false if none was running.
+    func restartWALReceiver() async -> Bool
     /// Connects to `upstream` to determine why the replica receives no WAL. Returns nil if streaming is possible or the cause is
     /// unknown.
     func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamingFailure?

@@ -16,6 +16,8 @@ package protocol ServerMonitoring: Sendable {
     /// Checks whether an unresponsive primary is still alive, before the agent decides to kill it. The check normally
     /// returns well before `deadline`.
     func checkLiveness(by deadline: Moment) async -> PrimaryLiveness
+    /// Returns whether a small write to the data directory and to the WAL volume has just reached the disk.
+    func isStorageWritable(by deadline: Moment) async -> Bool
     /// Returns the server's status for the REST API. The query uses a dedicated connection, so other work cannot delay it.
     func readStatusForRESTAPI(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerStatusQueryResult
     /// Tests whether a new client can write. Returns nil if the server is not a primary.

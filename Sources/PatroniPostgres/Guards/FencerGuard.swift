@@ -113,6 +113,8 @@ final class FencerGuard: Sendable {
 
     func expectSuspension(from moment: Moment?) { state.withLock { $0.fencer?.expectPostgresSuspended(from: moment) } }
 
+    func takeSuspension() -> Bool { state.withLock { $0.fencer?.takeSuspension() ?? false } }
+
     /// See ``Fencer/setSuspending(until:)``.
     func setSuspending(until moment: Moment?) { state.withLock { $0.fencer?.setSuspending(until: moment) } }
 

@@ -43,7 +43,7 @@ package actor ServerInspector {
         var timeline: Timeline
         /// The WAL receiver's timeline at the time of the query.
         var received: Timeline?
-        /// The timeline of the latest checkpoint, which advances if WAL is restored from an archive (HA-224).
+        /// The timeline of the latest checkpoint, which advances if WAL is restored from an archive (HA-224). It is read only without a WAL receiver.
         var checkpoint: Timeline?
         var postmasterStart: WallTime?
     }
@@ -216,14 +216,21 @@ package actor ServerInspector {
 
     // MARK: Replica timeline
 
+    private func checkpointTimeline(by deadline: Moment) async -> Timeline? {
+        let binaries = PostgresBinaries(binDirectory: settings.binDirectory, programNames: settings.binaryNames)
+        let reader = ControlDataReader(dataDirectory: settings.dataDirectory, binaries: binaries, time: time)
+        return try? await reader.read(by: min(deadline, time.now + .milliseconds(500))).timeline
+    }
+
     /// Returns the timeline that a replica is replaying. The result of IDENTIFY_SYSTEM is cached, because the command
     /// needs a new connection. It is repeated only if the timeline might have changed or differs from the leader's.
     private func standbyTimeline(
         _ snapshot: StatusQuery.Snapshot, leaderTimeline: Timeline?, by deadline: Moment
     ) async -> Timeline? {
         let start = snapshot.server.postmasterStartTime
+        let checkpoint = snapshot.receivedTimeline == nil ? await checkpointTimeline(by: deadline) : nil
         if let known = standbyTimeline, known.postmasterStart == start, known.received == snapshot.receivedTimeline,
-            known.checkpoint == snapshot.checkpointTimeline,
+            known.checkpoint == checkpoint,
             leaderTimeline == nil || known.timeline == leaderTimeline,
             snapshot.receivedTimeline == nil || snapshot.receivedTimeline == known.timeline
         {
@@ -238,7 +245,7 @@ package actor ServerInspector {
                     settings.localReplicationConnection(asSuperuser: asSuperuser), by: identifyDeadline, time: time)
             else { continue }
             standbyTimeline = StandbyTimeline(
-                timeline: system.timeline, received: snapshot.receivedTimeline, checkpoint: snapshot.checkpointTimeline,
+                timeline: system.timeline, received: snapshot.receivedTimeline, checkpoint: checkpoint,
                 postmasterStart: start)
             if let start { newestTimeline = (system.timeline, start) }
             return system.timeline
@@ -247,7 +254,7 @@ package actor ServerInspector {
         // PostgreSQL is running. The checkpoint's timeline alone is not enough: the latest checkpoint can precede a
         // promotion, and a replica that has all WAL would then look outdated and never be promoted.
         let seen = newestTimeline.flatMap { $0.postmasterStart == start ? $0.timeline : nil }
-        let newest = [snapshot.receivedTimeline, snapshot.checkpointTimeline, seen].compactMap(\.self).max()
+        let newest = [snapshot.receivedTimeline, checkpoint, seen].compactMap(\.self).max()
         if let newest, let start { newestTimeline = (newest, start) }
         return newest
     }

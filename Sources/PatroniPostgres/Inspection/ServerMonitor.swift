@@ -33,6 +33,7 @@ final class ServerMonitor {
     private let backupReplay: BackupReplay
     private let liveness: LivenessMonitor
     private let writes: WriteMonitor
+    private let storage: StorageProbe
     private let snapshotWait: SnapshotWaitProbe
     private let health: HealthInspector
     private let source: SourceMonitor
@@ -71,6 +72,7 @@ final class ServerMonitor {
         changeEvents = base.cycleTriggerStream
         liveness = base.liveness
         writes = WriteMonitor(base)
+        storage = StorageProbe(time: base.time)
         snapshotWait = base.snapshotWait
         health = HealthInspector(base, restarts: restarts)
         source = SourceMonitor(base, apiReader: apiReader)
@@ -236,6 +238,10 @@ final class ServerMonitor {
                 parameters, StatusQuery.statement.sql, by: deadline, time: time)
             return await existing != nil || new != nil
         }
+    }
+
+    func isStorageWritable(by deadline: Moment) async -> Bool {
+        await storage.isWritable(ServerFiles(instance.settings), by: deadline)
     }
 
     private func recordLiveness(after status: ServerStatus) async {

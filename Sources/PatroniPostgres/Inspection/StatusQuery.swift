@@ -5,7 +5,8 @@ import PatroniSupport
 
 enum StatusQuery {
     /// The query for the server's role, timeline and LSNs, as one row. It calls functions instead of views, which
-    /// avoids permission checks and joins.
+    /// avoids permission checks and joins. It must take no lock that clients do not need: `pg_control_checkpoint()`, for
+    /// example, waits while a checkpoint syncs the control file.
     ///
     /// The search for a recovery conflict is skipped only if the server has replayed all that it is streaming. Without a
     /// WAL receiver, the received LSN is null or unrelated to the WAL that remains to be replayed.
@@ -24,19 +25,18 @@ enum StatusQuery {
          CASE WHEN r.latest_end_lsn IS NULL THEN NULL ELSE r.received_tli END AS received_timeline,
          r.sender_host, r.sender_port, current_setting('restore_command') AS restore_command,
          \(SQLRow.epochMicrosecondsSQL("pg_postmaster_start_time()")) AS started, \(SQLRow.epochMicrosecondsSQL("pg_conf_load_time()")) AS reloaded,
-         current_setting('server_version_num') AS version, c.timeline_id AS checkpoint_timeline,
+         current_setting('server_version_num') AS version,
          current_setting('recovery_min_apply_delay') AS apply_delay,
          CASE WHEN pg_is_in_recovery()
           AND (r.status = 'streaming' AND pg_last_wal_receive_lsn() = pg_last_wal_replay_lsn()) IS NOT TRUE
           THEN EXISTS (\(RecoveryConflict.blockedReplayQuery)) END AS is_blocked
-         FROM pg_stat_get_wal_receiver() AS r, pg_control_checkpoint() AS c
+         FROM pg_stat_get_wal_receiver() AS r
         """)
 
     struct Snapshot {
         var server: RunningServer
         /// The timeline that is being received, or nil until the WAL receiver has had a message from its upstream.
         var receivedTimeline: Timeline?
-        var checkpointTimeline: Timeline?
         /// The primary's WAL insert LSN, which includes WAL that is not yet on disk.
         var insertLSN: LSN?
         /// The time at which this session last read the configuration files.
@@ -47,7 +47,6 @@ enum StatusQuery {
         init?(_ row: SQLRow) {
             func timeline(_ name: String) -> Timeline? { row.int(name).flatMap { Timeline(number: $0) } }
             receivedTimeline = timeline("received_timeline")
-            checkpointTimeline = timeline("checkpoint_timeline")
             insertLSN = row.lsn("inserted")
             lastReloadTime = row.time("reloaded")
             guard let version = row.int("version") else { return nil }

@@ -14,7 +14,16 @@ actor LivenessMonitor {
         var began: Moment
         var failure: StatusFailure
         var sample: ActivitySample?
-        var liveness = PrimaryLiveness.noSignOfLife
+        var lastSignOfLife: (sign: SignOfLife, at: Moment)?
+        /// When PostgreSQL last responded from memory, which does not show that it can write.
+        var respondedAt: Moment?
+
+        var liveness: PrimaryLiveness {
+            if let respondedAt, lastSignOfLife.map({ respondedAt - $0.at >= evidenceLifetime }) ?? true {
+                return .respondedWithoutStorage(at: respondedAt, lastSignOfLife: lastSignOfLife?.at)
+            }
+            return lastSignOfLife.map { .seen($0.sign, at: $0.at) } ?? .noSignOfLife
+        }
     }
 
     /// How long after the first failed status query a login in progress still counts as evidence of activity. The limit
@@ -62,6 +71,7 @@ actor LivenessMonitor {
         }
         // A storage fault is not replaced by a later, less specific failure such as a timeout.
         if outage?.failure != .storageFault { outage?.failure = failure }
+        if failure == .storageFault { outage?.respondedAt = time.now }
         startSample()
     }
 
@@ -74,13 +84,15 @@ actor LivenessMonitor {
         if case .seen(_, let at)? = outage?.liveness, time.now - at < Self.evidenceLifetime {
             return outage?.liveness ?? .noSignOfLife
         }
-        // The query is skipped if storage has failed, because the server still responds from memory. It is also skipped
-        // if the postmaster is suspended, because waiting would delay the failover.
+        // The query is skipped if the postmaster is suspended, because waiting would delay the failover.
         let isStopped = await offPool(by: deadline) { ProcessTable.entry(postmaster.pid)?.isSuspended == true } ?? false
-        let skipsQuery = isStopped || outage?.failure == .storageFault
-        let hasAnswered = skipsQuery ? false : await query(time.now + (deadline - time.now) / 4)
+        let hasAnswered = isStopped ? false : await query(time.now + (deadline - time.now) / 2)
         let isSampled = await startSample()?.value(by: deadline, time: time) != nil
-        if hasAnswered, isSampled { outage?.liveness = .seen(.querySucceeded, at: time.now) }
+        if hasAnswered, isSampled, outage?.failure != .storageFault {
+            outage?.lastSignOfLife = (.querySucceeded, time.now)
+        } else if hasAnswered {
+            outage?.respondedAt = time.now
+        }
         return outage?.liveness ?? .noSignOfLife
     }
 
@@ -109,6 +121,6 @@ actor LivenessMonitor {
         guard let earlier = current.sample, let sign = sample.signOfLife(since: earlier, failure: current.failure),
             sign != .loginInProgress || sample.sampledAt - current.began < Self.slowLoginLimit
         else { return }
-        outage?.liveness = .seen(sign, at: sample.sampledAt)
+        outage?.lastSignOfLife = (sign, sample.sampledAt)
     }
 }

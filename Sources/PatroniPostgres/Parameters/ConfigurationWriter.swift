@@ -247,29 +247,21 @@ package final class ConfigurationWriter {
         }
     }
 
-    /// Clears `restore_command` on the running replica, and returns the parameters for ``enableRestoreCommand(_:)``. Returns nil
-    /// if nothing was changed.
-    ///
-    /// During a promotion PostgreSQL rereads its last WAL segment, and tries the archive first. If the old primary crashed while
-    /// archiving that segment, the archived copy can be truncated, and then every promotion on every member fails. The replica
-    /// has the complete segment in `pg_wal`, so it can be promoted without the archive.
-    func disableRestoreCommand() async throws(JobFailure) -> Parameters? {
+    /// Replaces a replica's `restore_command` for the duration of a promotion. Returns the parameters to pass to
+    /// ``enableRestoreCommand(_:)`` afterwards, or nil if nothing was changed.
+    func replaceRestoreCommand(with replacement: (String) -> String) async throws(JobFailure) -> Parameters? {
         let server = try await instance.server()
         // Before PostgreSQL 14, a change of restore_command requires a restart.
         guard server.version >= 140_000, let writtenRecoverySettings else { return nil }
         let parameters = await effectiveParameters(server)
-        let commands = [parameters["restore_command"], writtenRecoverySettings.parameters["restore_command"]]
-        guard commands.contains(where: { $0?.isEmpty == false }) else { return nil }
-        var withoutArchive = DesiredConfiguration(parameters: parameters, recovery: writtenRecoverySettings)
-        withoutArchive.parameters["restore_command"] = ""
-        withoutArchive.recovery?.parameters["restore_command"] = ""
-        log.warning(
-            """
-            promoting with restore_command disabled: PostgreSQL exited during the previous promotion, possibly \
-            because of a truncated WAL segment in the archive
-            """
-        )
-        try await write(withoutArchive, server)
+        let commands = [writtenRecoverySettings.parameters["restore_command"], parameters["restore_command"]]
+        guard let command = commands.compactMap(\.self).first(where: { !$0.isEmpty }).map(replacement) else {
+            return nil
+        }
+        var replaced = DesiredConfiguration(parameters: parameters, recovery: writtenRecoverySettings)
+        replaced.parameters["restore_command"] = command
+        replaced.recovery?.parameters["restore_command"] = command
+        try await write(replaced, server)
         writtenParameters = parameters
         try tracker.reload()
         // Pause briefly, so that the startup process reads the new settings before it receives the promotion request.

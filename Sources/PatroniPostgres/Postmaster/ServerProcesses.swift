@@ -15,23 +15,27 @@ struct ServerProcess: Sendable, Hashable {
     /// Whether the process is suspended by SIGSTOP.
     var isSuspended = false
 
-    var isWALReceiver: Bool { title.contains("walreceiver") }
+    /// The title after `postgres: ` and the optional `cluster_name`, or nil if the process has not set a title.
+    private var typeAndActivity: Substring? {
+        title.hasPrefix("postgres: ") ? title.ranges(of: ": ").last.map { title[$0.upperBound...] } : nil
+    }
 
-    var isStartupProcess: Bool { !isClientBackend && title.contains(": startup") }
+    /// Returns whether this is a background process of the given type. The title of a session starts with its role,
+    /// which can have any name, and is the only one that contains a client address.
+    private func isBackgroundProcess(_ type: String) -> Bool {
+        guard let text = typeAndActivity, text.hasPrefix(type) else { return false }
+        return !text.contains("[local]") && !zip(text, text.dropFirst()).contains { $0 == "(" && $1.isNumber }
+    }
+
+    var isWALReceiver: Bool { isBackgroundProcess("walreceiver") }
+    var isCheckpointer: Bool { isBackgroundProcess("checkpointer") }
+    var isStartupProcess: Bool { isBackgroundProcess("startup") }
+    var isWALSender: Bool { typeAndActivity?.hasPrefix("walsender ") == true }
 
     /// Whether the process stays until the checkpointer has exited, or has no title because it only rejects a client.
     fileprivate var isIrrelevantToShutdown: Bool {
-        [": logger", ": syslogger"].contains { title.trimmed.hasSuffix($0) } || !title.contains("postgres: ")
-            || !isClientBackend && title.contains(": io worker ")
+        typeAndActivity == nil || ["logger", "syslogger", "io worker "].contains(where: isBackgroundProcess)
     }
-
-    /// During a shutdown checkpoint or restartpoint, the title continues with `performing shutdown`.
-    var isIdleCheckpointer: Bool { title.trimmed.hasSuffix(": checkpointer") }
-
-    var isCheckpointer: Bool { isIdleCheckpointer || !isClientBackend && title.contains(": checkpointer ") }
-
-    /// Whether the process is a WAL sender.
-    var isWALSender: Bool { title.contains("walsender ") }
 
     /// The LSN that a WAL sender has sent, from a title such as `walsender replicator 10.0.0.7(4711) streaming
     /// 0/3000148`.
@@ -54,22 +58,25 @@ struct ServerProcess: Sendable, Hashable {
     /// Whether the process serves a client and is not a background process (HA-316). The titles cover PostgreSQL 13 to
     /// 19.
     var isClientBackend: Bool {
-        guard let colon = title.firstRange(of: "postgres: ") else { return false }
-        let rest = title[colon.upperBound...]
-        // If `cluster_name` is set, it precedes the process type.
-        let words = rest.firstRange(of: ": ").map { rest[$0.upperBound...] } ?? rest
-        return !Self.backgroundProcessTitles.contains { rest.hasPrefix($0) || words.hasPrefix($0) }
+        typeAndActivity != nil && !isWALSender && !Self.backgroundProcessTitles.contains(where: isBackgroundProcess)
     }
 
     private static let backgroundProcessTitles = [
-        "archiver", "startup", "autovacuum ", "checkpointer", "logger", "stats collector", "walreceiver", "walsender",
-        "walwriter", "background writer", "logical replication ", "slotsync worker", "walsummarizer",
-        "wal summarizer", "io worker", "bgworker:", "parallel worker", "syslogger", "REPACK decoding worker",
+        "archiver", "startup", "autovacuum ", "checkpointer", "logger", "stats collector", "walreceiver", "walwriter",
+        "background writer", "logical replication ", "slotsync worker", "walsummarizer", "wal summarizer", "io worker",
+        "parallel worker", "syslogger", "REPACK decoding worker",
     ]
+
+    /// Whether the process is the checkpointer and waits for a request. The title is no evidence of that, because it
+    /// shows only some checkpoints. This property blocks.
+    fileprivate var isIdleCheckpointer: Bool {
+        isCheckpointer && (try? FileReading.text(FilePath("/proc/\(pid)/wchan")))?.contains("poll") == true
+    }
 }
 
 extension [ServerProcess] {
-    var hasOnlyIdleCheckpointer: Bool { filter { !$0.isIrrelevantToShutdown }.map(\.isIdleCheckpointer) == [true] }
+    /// The processes that a shutdown waits for.
+    var relevantToShutdown: [ServerProcess] { filter { !$0.isIrrelevantToShutdown } }
 }
 
 extension Postmaster {
@@ -97,11 +104,22 @@ extension Postmaster {
             walSenders: children.filter(\.isWALSender).map { .init(pid: $0.pid, sentLSN: $0.sentLSN) },
             isFrozen: isFrozen || server.contains(where: \.isSuspended),
             archivingFile: server.lazy.compactMap(\.fileBeingArchived).first)
-        snapshot.hasOnlyIdleCheckpointer = children.hasOnlyIdleCheckpointer
-        if let checkpointer = children.first(where: \.isCheckpointer) {
-            snapshot.checkpointerBytesWritten = await offPool { ProcessIO(of: checkpointer.pid)?.bytesWritten }
+        snapshot.hasSuspendedClient = children.contains { $0.isClientBackend && $0.isSuspended }
+        snapshot.hasOnlyIdleCheckpointer = await offPool {
+            children.relevantToShutdown.map(\.isIdleCheckpointer) == [true]
         }
         return snapshot
+    }
+
+    /// Implements ``PostmasterControl/isFenced()``.
+    func isFenced() async -> Bool {
+        let process = process
+        return await offPool {
+            // A server that is about to restart after a crash has the same processes, so the shutdown is requested.
+            process.hasExited
+                || Fencer.isPastLastCommit(process) && (try? process.send(SIGINT)) != nil
+                    && (Fencer.isPastLastCommit(process) || process.hasExited)
+        }
     }
 
     /// Sends SIGTERM to the WAL receivers and returns how many were still running.

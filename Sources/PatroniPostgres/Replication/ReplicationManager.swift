@@ -119,6 +119,8 @@ struct ReplicationManager {
     /// A reload wakes the startup process, which otherwise waits for `wal_retrieve_retry_interval`.
     func reconnectWALReceiverNow() async { try? tracker.reload() }
 
+    func restartWALReceiver() async -> Bool { await tracker.postmaster?.terminateReceivers() ?? 0 > 0 }
+
     /// PostgreSQL keeps its WAL receiver if `primary_conninfo` changes during a timeline switch, so the replica would
     /// continue to stream from its former upstream server. Does nothing if the setting has changed again.
     private func restartWALReceiver(unlessConnectedTo endpoint: Endpoint) async {

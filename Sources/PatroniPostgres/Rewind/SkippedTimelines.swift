@@ -18,6 +18,13 @@ package enum SkippedTimelines {
         history.rows.last?.reason == placeholderReason
     }
 
+    /// Returns a `restore_command` that does not run `command` for a history file that `pg_wal` contains. PostgreSQL
+    /// then reads the local file.
+    static func preferringLocalHistoryFiles(_ command: String) -> String {
+        let check = "case %f in *.history) test -f pg_wal/%f && exit 1;; esac; "
+        return command.hasPrefix(check) ? command : check + command
+    }
+
     /// Writes a placeholder history file for each of `timelines`. Call this only immediately before the promotion,
     /// because a replica that starts with these files would try to follow a placeholder's timeline. This call blocks.
     package static func writePlaceholders(

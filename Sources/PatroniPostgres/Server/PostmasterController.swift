@@ -81,9 +81,11 @@ struct PostmasterController {
         try await stop(mode, by: deadline, keepingWALSendersOf: nil)
     }
 
-    func stopKeepingWALSenders(of members: [MemberName]) async throws(JobFailure) {
-        try await stop(.fast, by: nil, keepingWALSendersOf: members)
+    func stopKeepingWALSenders(of members: [MemberName], requestBy requestDeadline: Moment?) async throws(JobFailure) {
+        try await stop(.fast, by: nil, requestBy: requestDeadline, keepingWALSendersOf: members)
     }
+
+    func isFenced() async -> Bool { await tracker.postmaster?.isFenced() ?? false }
 
     func stopForUpgrade(keepingWALSendersOf members: [MemberName]) async throws(JobFailure) {
         try await stop(.fast, by: nil, keepingWALSendersOf: members, drainsConsumers: instance.version ?? 0 < 170_000)
@@ -94,7 +96,8 @@ struct PostmasterController {
     }
 
     private func stop(
-        _ mode: StopMode, by deadline: Moment?, keepingWALSendersOf members: [MemberName]?,
+        _ mode: StopMode, by deadline: Moment?, requestBy requestDeadline: Moment? = nil,
+        keepingWALSendersOf members: [MemberName]?,
         drainsConsumers: Bool = false
     )
         async throws(JobFailure)
@@ -104,11 +107,11 @@ struct PostmasterController {
             if let error = tracker.postmasterLookupError { throw JobFailure("could not stop PostgreSQL: \(error)") }
             return
         }
-        if mode != .immediate { await scripts.runBeforeStop(stopDeadline: deadline) }
+        if mode != .immediate { await scripts.runBeforeStop(stopDeadline: requestDeadline ?? deadline) }
         var consumers: ShutdownSupervisor.Consumers?
         if let members {
             // If this cluster is becoming a standby cluster, a physical client can be the next primary.
-            consumers = await senders.refresh(members: members).filter {
+            consumers = await senders.refresh(members: members, by: requestDeadline).filter {
                 $0.value.progress.isLogical || !instance.cluster.isStandbyCluster
             }
         }

@@ -56,7 +56,7 @@ final class PromotionManager {
         await configuration.changeRole(isPrimary: true)
         let parametersToRestore: Parameters?
         do throws(JobFailure) {
-            parametersToRestore = hasExitedDuringPromotion ? try await writer.disableRestoreCommand() : nil
+            parametersToRestore = try await limitArchiveAccess(for: claim)
             try await requestPromotion(of: postmaster, claim)
         } catch {
             // The job might have been cancelled, and a cancelled job cannot write files.
@@ -93,6 +93,27 @@ final class PromotionManager {
         try await shutdown.shutDown(
             postmaster, .immediate, by: time.now + ShutdownSupervisor.latePrimaryShutdownTimeout)
         throw JobFailure("the promotion timed out, and PostgreSQL was stopped")
+    }
+
+    /// Keeps PostgreSQL from reading files that it has in `pg_wal` from the archive, in the two cases in which that is
+    /// harmful. Returns the parameters to restore after the promotion.
+    private func limitArchiveAccess(for claim: TimelineIDReservation) async throws(JobFailure) -> Parameters? {
+        guard hasExitedDuringPromotion else {
+            // PostgreSQL requests the history file of every skipped ID, and each request to a failing archive can be slow.
+            return claim.skippedTimelines.isEmpty
+                ? nil : try await writer.replaceRestoreCommand(with: SkippedTimelines.preferringLocalHistoryFiles)
+        }
+        // PostgreSQL rereads its last WAL segment, and tries the archive first. If the old primary crashed while archiving
+        // that segment, the archived copy can be truncated, and then every promotion on every member fails.
+        let parameters = try await writer.replaceRestoreCommand { _ in "" }
+        if parameters != nil {
+            log.warning(
+                """
+                promoting with restore_command disabled: PostgreSQL exited during the previous promotion, possibly \
+                because of a truncated WAL segment in the archive
+                """)
+        }
+        return parameters
     }
 
     private func requestPromotion(of postmaster: Postmaster, _ claim: TimelineIDReservation) async throws(JobFailure) {

@@ -83,6 +83,7 @@ struct ShutdownSupervisor {
         var supervision = StopSupervision(mode, requestedAt: time.now, settings: instance.cluster, isPrimary: isPrimary)
         supervision.consumers = consumers?.mapValues(\.progress)
         var senderWarningDue: Moment? = consumers != nil ? time.now + StopSupervision.stallTimeout : nil
+        var slownessWarningDue = time.now + instance.cluster.ttl
         while !Task.isCancelled, deadline.map({ time.now < $0 }) ?? true {
             let next = time.now + (mode == .immediate ? Self.immediatePollInterval : Self.pollInterval)
             if await server.process.waitForExit(by: min(deadline ?? next, next), time: time) { return }
@@ -95,6 +96,10 @@ struct ShutdownSupervisor {
                 senderWarningDue = nil
                 let titles = await server.children().filter(\.isWALSender).map { "PID \($0.pid) (\($0.title.trimmed))" }
                 log.warning("the shutdown is waiting for replication clients: \(titles.joined(separator: ", "))")
+            }
+            if time.now >= slownessWarningDue {
+                slownessWarningDue = time.now + .seconds(300)
+                await logSlowShutdown(of: server)
             }
             switch supervision.nextStep(for: snapshot, at: time.now) {
             case .wait: break
@@ -113,6 +118,15 @@ struct ShutdownSupervisor {
         guard mode == .immediate else { throw JobFailure("timed out waiting for PostgreSQL to stop") }
         log.error("killing PostgreSQL: the immediate shutdown timed out")
         try await kill(server)
+    }
+
+    private func logSlowShutdown(of server: Postmaster) async {
+        let titles = await server.children().relevantToShutdown.map { "PID \($0.pid) (\($0.title.trimmed))" }
+        log.warning(
+            """
+            PostgreSQL is still shutting down, with these processes: \(titles.prefix(10).joined(separator: ", ")). HINT: \
+            If they cannot finish, run "kill -QUIT \(server.pid)". That can cause a crash recovery.
+            """)
     }
 
     private func addTraffic(of consumers: Consumers, to snapshot: inout StopSupervision.ProcessSnapshot) async {

@@ -53,11 +53,12 @@ final class WALSenderRegistry {
     }
 
     /// Reads the senders of the running server, and returns those whose clients are not among `members`. If the server
-    /// does not respond, the last result is used, because the shutdown might have begun already.
-    func refresh(members: [MemberName]) async -> [Int32: Consumer] {
+    /// does not respond, the last result is used, because the shutdown might have begun already. It takes at most half of the time until `limit`.
+    func refresh(members: [MemberName], by limit: Moment?) async -> [Int32: Consumer] {
         previousSenders = []
-        var isResponding = await readClients()
-        let (first, deadline) = (clientsByPID, time.now + Self.samplingPeriod)
+        let limit = limit.map { time.now + ($0 - time.now) / 2 } ?? .distantFuture
+        var isResponding = await readClients(by: limit)
+        let (first, deadline) = (clientsByPID, min(limit, time.now + Self.samplingPeriod))
         while true {
             var consumers: [Int32: Consumer] = [:]
             for (pid, client) in clientsByPID
@@ -70,14 +71,13 @@ final class WALSenderRegistry {
                 consumers.values.contains(where: { $0.progress.isLogical && $0.progress.isBehind })
             else { return consumers }
             await time.sleep(until: time.now + .milliseconds(50))
-            isResponding = await readClients()
+            isResponding = await readClients(by: limit)
         }
     }
 
-    private func readClients() async -> Bool {
-        guard let rows = try? await connections.statusInspector.query(Self.query, by: time.now + .seconds(1)) else {
-            return false
-        }
+    private func readClients(by limit: Moment) async -> Bool {
+        let deadline = min(limit, time.now + .seconds(1))
+        guard let rows = try? await connections.statusInspector.query(Self.query, by: deadline) else { return false }
         clientsByPID = [:]
         for row in rows {
             guard let pid = row[0].flatMap({ Int32($0) }) else { continue }

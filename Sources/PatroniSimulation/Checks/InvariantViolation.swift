@@ -24,6 +24,7 @@ enum Invariant: Int, CaseIterable {
     case rebootLosesNoCommit
     case backupNeverReplacesNewerCopy
     case promisedPromotionHappens
+    case shutdownCompletes
 }
 
 struct InvariantViolation {

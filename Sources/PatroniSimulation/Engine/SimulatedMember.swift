@@ -41,6 +41,8 @@ struct SimulatedMember {
     var replayDuration: Duration = .zero
     /// How long crash recovery takes while a fault slows it down.
     var crashRecoveryDuration: Duration?
+    /// Whether the fencer has suspended PostgreSQL, and the agent has not taken note of it yet.
+    var wasSuspendedByFencer = false
     /// When the replay of the current promotion finishes.
     var replayEndTime: Moment?
     /// The running agent.

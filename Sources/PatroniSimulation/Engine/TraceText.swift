@@ -15,6 +15,7 @@ extension FactRequest {
         case .upstreamSettingsCheck(.remote): "upstream(FollowTarget.remote)"
         case .leaderReachability(let leader, let members): "whoHears(\(leader), \(members))"
         case .ownPrimaryLiveness: "liveness"
+        case .storageOfPeers(let names): "storageOfPeers(\(names))"
         case .serverOfFormerLeader(let name): "serverOfFormerLeader(\(name))"
         }
     }

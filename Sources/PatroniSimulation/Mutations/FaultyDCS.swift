@@ -39,7 +39,8 @@ struct FaultyDCS: DCSClient {
     }
 
     func renewLeader(reporting status: ClusterStatus?, by deadline: Moment) async -> LeaderLockResponse {
-        treatingUnknownAsGranted(await inner.renewLeader(reporting: status, by: deadline))
+        if bug == .rebootedLeaderLosesLock, world.agentProcesses[agentProcessID].lease == .none { return .lostTo(nil) }
+        return treatingUnknownAsGranted(await inner.renewLeader(reporting: status, by: deadline))
     }
 
     func writeSync(_ state: SyncState, ifVersion: KeyVersion?, by deadline: Moment) async -> WriteOutcome {

@@ -51,10 +51,10 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
     }
 
     func stopForUpgrade(keepingWALSendersOf members: [MemberName]) async throws(JobFailure) {
-        try await stopKeepingWALSenders(of: members)
+        try await stopKeepingWALSenders(of: members, requestBy: nil)
     }
 
-    func stopKeepingWALSenders(of members: [MemberName]) async throws(JobFailure) {
+    func stopKeepingWALSenders(of members: [MemberName], requestBy: Moment?) async throws(JobFailure) {
         let (world, id) = (inner.world, inner.id)
         if bug == .handsOverWithoutCheckpoint {
             world.schedule(after: StopSupervision.stallTimeout) {
@@ -65,6 +65,8 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
         }
         try await stop(.fast, by: nil)
     }
+
+    func isFenced() async -> Bool { bug == .crashesSlowShutdown ? false : await inner.isFenced() }
 
     func shutdownCheckpoint(by deadline: Moment) async -> ShutdownCheckpoint? {
         if bug == .handsOverWithoutCheckpoint {
@@ -145,6 +147,8 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
         await inner.readStatusForRESTAPI(leaderTimeline: leaderTimeline, by: deadline)
     }
     func checkLiveness(by deadline: Moment) async -> PrimaryLiveness { await inner.checkLiveness(by: deadline) }
+    func isStorageWritable(by deadline: Moment) async -> Bool { await inner.isStorageWritable(by: deadline) }
+    func restartWALReceiver() async -> Bool { await inner.restartWALReceiver() }
     func checkSource() async -> SourceReport? { await inner.checkSource() }
     func checkHealth(members: [MemberName], _ freshness: Freshness) async -> MemberHealth {
         await inner.checkHealth(members: members, freshness)

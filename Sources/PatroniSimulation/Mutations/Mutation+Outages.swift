@@ -9,7 +9,10 @@ extension Mutation {
         Mutation(
             "ignores-recovering-leader", "A replica is promoted while the rebooted leader is in crash recovery.",
             .outages,
-            [.rebootLosesNoCommit], within: 200, .withoutRules(["leader-race/former-leader-is-recovering"])),
+            [.rebootLosesNoCommit], within: 200, .injectedBug(.rebootedLeaderLosesLock)),
+        Mutation(
+            "crashes-slow-shutdown", "A primary is crashed if its shutdown checkpoint outlasts the lease.",
+            .asynchronous, [.shutdownCompletes], within: 500, .injectedBug(.crashesSlowShutdown)),
         Mutation(
             "trusts-rebuilt-leader",
             "A leader that was rebuilt from an old backup still counts as the leader in /sync.",

@@ -49,6 +49,9 @@ package struct Mutation: Sendable {
         case .withoutRules(let names): plan.rules = plan.rules.map { $0.removingRules(named: names) }
         case .injectedBug(let spoil): plan.injectedBug = spoil
         }
+        if plan.injectedBug == .rebootedLeaderLosesLock {
+            plan.rules = plan.rules.map { $0.removingRules(named: ["leader-race/former-leader-is-recovering"]) }
+        }
         return plan
     }
 
@@ -149,6 +152,10 @@ enum InjectedBug: Sendable, Equatable {
     case trustsRebuiltLeader
     /// A member that has never reached the DCS counts as a candidate.
     case waitsForMemberWithoutDCS
+    /// A shutdown is escalated when the lease ends, although no process can commit.
+    case crashesSlowShutdown
+    /// A rebooted leader does not renew its lock, and the election does not wait for its crash recovery.
+    case rebootedLeaderLosesLock
     /// The status message promises a promotion although too few quorum standbys are left.
     case promisesWithoutQuorum
 }
@@ -313,7 +320,7 @@ extension Mutation {
         Mutation(
             "silent-primary-stays", "A primary that doesn't answer keeps the key.", .asynchronous,
             [.frozenLeaderStepsDown],
-            within: 2000, .withoutRules(["not-answering/give-way"])),
+            within: 2000, .withoutRules(["not-answering/give-way", "not-answering/give-way-after-ttl"])),
         Mutation(
             "race-never-ends", "A standby leader takes what it has reported itself for another leader's.",
             .standbyCluster,

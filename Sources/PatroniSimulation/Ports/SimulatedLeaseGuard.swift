@@ -32,6 +32,13 @@ struct SimulatedLeaseGuard: LeaseGuard {
         }
     }
 
+    func takeSuspension() -> Bool {
+        let own = world.agentProcesses[agentProcessID]
+        guard !own.isDead else { return false }
+        defer { world.members[own.memberIndex].wasSuspendedByFencer = false }
+        return world.members[own.memberIndex].wasSuspendedByFencer
+    }
+
     var hasFencer: Bool { world.plan.hasFencer }
     var promotionObstacle: String? { nil }
     func takeFencingEvent() -> FencingEvent? { nil }
@@ -62,7 +69,13 @@ extension SimulationWorld {
             return
         }
         trace.log(now, .member(member), "the fencer has overslept")
-        fence(member)
+        postgresServers.advance(to: now)
+        guard postgresServers[ServerID(member)].phase == .primary, members[member].agentProcess?.isDead == false else {
+            return fence(member)
+        }
+        trace.log(now, .member(member), "the fencer suspends PostgreSQL")
+        members[member].wasSuspendedByFencer = true
+        setSuspended(member, true)
     }
 
     private func handleFencerDeadline(_ member: Int, _ deadline: Moment) {
@@ -97,6 +110,14 @@ extension SimulationWorld {
 }
 
 extension ServerPhase {
+    /// Whether a shutdown has ended all commits.
+    var isStopping: Bool {
+        switch self {
+        case .stopping, .waitingForWALSendersToFinish, .stopped: true
+        default: false
+        }
+    }
+
     var isPromoting: Bool { if case .promoting = self { true } else { false } }
 
     /// Whether the server is about to accept writes.

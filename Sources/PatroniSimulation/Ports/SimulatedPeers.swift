@@ -96,6 +96,17 @@ struct SimulatedPeers: PeerClient {
         return hearing
     }
 
+    func probe(_ probe: MemberProbe, on member: Member, by deadline: Moment) async -> MemberProbe.Result? {
+        let own = agentProcess
+        let end = world.members[own.memberIndex].clock.globalTime(atLocal: deadline)
+        return await world.wait(own, otherwise: nil) { number in
+            world.schedule(at: end) { world.resumeTask(in: own, waitID: number, returning: MemberProbe.Result?.none) }
+            world.sendProbe(probe, from: own.memberIndex, to: member.name) {
+                world.resumeTask(in: self.agentProcess, waitID: number, returning: $0)
+            }
+        }
+    }
+
     func sendHeartbeat(
         of leader: MemberName, on version: KeyVersion?, to member: Member, by deadline: Moment
     ) async -> HeartbeatResponse? {
@@ -233,6 +244,19 @@ extension SimulationWorld {
             Task { @Sendable in
                 let heard = await agent.responsiveLeader
                 if !agentProcesses[life].isDead { send(from: to, to: from) { reply(heard) } }
+            }
+        }
+    }
+
+    /// Simulates `POST /probe`.
+    func sendProbe(
+        _ probe: MemberProbe, from: Int, to name: MemberName,
+        onReply reply: @escaping @Sendable (MemberProbe.Result?) -> Void
+    ) {
+        sendToAgent(from: from, to: name) { [self] to, life, agent in
+            Task { @Sendable in
+                let result = await AgentBackend(agent: agent).run(probe)
+                if !agentProcesses[life].isDead { send(from: to, to: from) { reply(result) } }
             }
         }
     }

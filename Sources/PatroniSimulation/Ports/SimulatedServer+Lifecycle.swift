@@ -89,6 +89,10 @@ extension SimulatedServer {
         try checkJobToken()
         world.fireTriggers(.stopRequested(member))
         log("PostgreSQL is stopped, \(mode.rawValue)")
+        let server = world.postgresServers[id]
+        if mode == .immediate, case .stopping(wasPrimary: true, _) = server.phase, server.canWriteToDisk {
+            world.recordViolation(.shutdownCompletes, "\(server.name) is crashed during its shutdown checkpoint")
+        }
         world.postgresServers.stop(id, mode, takes: world.randomStopDuration(), at: world.now)
         // An immediate stop does not wait for the disk.
         if mode == .immediate, isDiskStalled, !world.postgresServers[id].isFrozen { world.sendSIGKILL(member) }
@@ -109,11 +113,18 @@ extension SimulatedServer {
     }
 
     func stopForUpgrade(keepingWALSendersOf members: [MemberName]) async throws(JobFailure) {
-        try await stopKeepingWALSenders(of: members)
+        try await stopKeepingWALSenders(of: members, requestBy: nil)
     }
 
     /// The model's regular shutdown terminates no WAL sender either.
-    func stopKeepingWALSenders(of members: [MemberName]) async throws(JobFailure) { try await stop(.fast, by: nil) }
+    func stopKeepingWALSenders(of members: [MemberName], requestBy: Moment?) async throws(JobFailure) {
+        try await stop(.fast, by: nil)
+    }
+
+    func isFenced() async -> Bool {
+        world.postgresServers.advance(to: world.now)
+        return agentProcess.isDead || world.postgresServers[id].phase.isStopping
+    }
 
     func terminateWALSenders(of members: [MemberName]) async {
         if agentProcess.isDead { return }
@@ -192,6 +203,10 @@ extension SimulatedServer {
         log(isHeld ? "PostgreSQL is made to stand still" : "PostgreSQL goes on")
         if !isHeld { world.invariantChecker.checkLeaseBeforeResumingPrimary(world, agentProcess) }
         world.setSuspended(member, isHeld)
+    }
+
+    func restartWALReceiver() async -> Bool {
+        !agentProcess.isDead && world.postgresServers.restartReceiver(id, at: world.now)
     }
 
     func stopWALReceiver(by deadline: Moment) async throws(JobFailure) { try await follow(.nobody, restart: false) }

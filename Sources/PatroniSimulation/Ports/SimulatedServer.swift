@@ -108,8 +108,16 @@ struct SimulatedServer: AllServerCapabilities {
             return ServerStatusQueryResult(
                 status: .unresponsive("the database system is starting up"), requestedAt: asked)
         }
-        return ServerStatusQueryResult(status: rejectsLogins ? nil : status, requestedAt: asked)
+        if rejectsLogins { return ServerStatusQueryResult(status: nil, requestedAt: asked) }
+        let senders = (world.postgresServers.replicationStatuses(of: id) ?? []).map {
+            WalSender(
+                user: nil, applicationName: $0.name.text, clientAddress: nil, state: nil, syncState: $0.syncState,
+                syncPriority: 0)
+        }
+        return ServerStatusQueryResult(status: status, walSenders: senders, requestedAt: asked)
     }
+
+    func isStorageWritable(by deadline: Moment) async -> Bool { await waitUntil(deadline) { !isDiskStalled } }
 
     func shutdownCheckpoint(by deadline: Moment) async -> ShutdownCheckpoint? {
         await uninterruptibleDelay(.milliseconds(1)...(.milliseconds(8)))

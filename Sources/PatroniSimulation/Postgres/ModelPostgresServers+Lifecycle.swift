@@ -182,6 +182,14 @@ extension ModelPostgresServers {
         if servers[id.index].phase != .stopped { terminate(id.index) }
     }
 
+    /// Ends the replica's connection, which it opens again at once. Returns false if it had none.
+    mutating func restartReceiver(_ id: ServerID, at moment: Moment) -> Bool {
+        advance(to: moment)
+        guard servers[id.index].receiver.connectionNumber != nil, !servers[id.index].isFrozen else { return false }
+        disconnect(id.index, firstTry: now)
+        return true
+    }
+
     // MARK: Freezing
 
     /// Simulates SIGSTOP and SIGCONT.

@@ -84,7 +84,9 @@ extension IntegrationTests {
                         #""storage":""#, with: #""storage":"0"#))
                 try first.start()
 
-                try await Self.expectRefusal("is in crash recovery", by: second)
+                try await steadily("the leader keeps its lock", for: .seconds(25), every: .seconds(1)) {
+                    try await cluster.key("leader") == first.name
+                }
                 try await Shell.check("rm \(first.folder)/slow")
                 #expect(try await cluster.waitForLeader(within: .seconds(90)) === first)
                 try await Self.waitForRows(1, on: second)

@@ -27,6 +27,7 @@ private final class PromisingPeers: PeerClient {
     }
 
     func status(of members: [Member], by deadline: Moment) async -> [PeerStatus] { [] }
+    func probe(_ probe: MemberProbe, on member: Member, by deadline: Moment) async -> MemberProbe.Result? { nil }
     func isAlive(_ member: Member, by deadline: Moment) async -> Bool { false }
     func membersReaching(_ leader: MemberName, among members: [Member], by deadline: Moment) async -> [MemberName] {
         []

@@ -135,7 +135,71 @@ import Testing
         #expect(next.detector.ownInstance.seniorityTimestamp < .noon + .seconds(1))
     }
 
-    @Test func `after a reboot the agent waits until the lock has expired`() {
+    @Test func `a rebooted leader resumes on evidence that the previous agent is gone`() {
+        var cluster = Cluster.healthy
+        _ = leader(in: &cluster)
+        var next = Process("3", origin: "rebooted", startedAt: 500)
+        next.cycle(&cluster)
+        #expect(next.detector.needsEvidenceOfReboot(at: .start))
+        next.detector.record(.gone)
+        next.cycle(&cluster)
+        #expect(next.detector.conflict == nil && cluster.member("alpha")?.instance?.id == "3")
+    }
+
+    @Test func `without evidence, a rebooted leader resumes when the previous lease has ended`() {
+        var cluster = Cluster.healthy
+        _ = leader(in: &cluster)
+        var next = Process("3", origin: "rebooted", startedAt: 500)
+        next.cycle(&cluster)
+        for second in 1...30 {
+            next.detector.recordLockRetained(at: .start + .seconds(second), ttl: .seconds(30))
+            next.cycle(&cluster, at: second)
+        }
+        #expect(next.detector.conflict == .lockHeldByOtherAgent)
+        next.cycle(&cluster, at: 31)
+        #expect(next.detector.conflict == nil)
+    }
+
+    @Test(arguments: [PreviousAgentEvidence.gone, .inconclusive])
+    func `one write by the original outweighs any evidence and any wait`(evidence: PreviousAgentEvidence) {
+        var cluster = Cluster.healthy
+        var original = leader(in: &cluster)
+        var clone = Process("2", origin: "clone", startedAt: 100)
+        clone.cycle(&cluster)
+        clone.detector.recordLockRetained(at: .start, ttl: .seconds(30))
+        clone.detector.record(evidence)
+        original.cycle(&cluster)
+        for second in 1...60 { clone.cycle(&cluster, at: second) }
+        #expect(clone.detector.conflict == .lockHeldByOtherAgent && !clone.detector.needsEvidenceOfReboot(at: .start))
+    }
+
+    @Test func `the other members distinguish a reboot from a clone`() {
+        func witness(
+            reaching id: String? = nil, isStreaming: Bool = false, isConnected: Bool = false,
+            promisedTo: MemberName? = nil
+        )
+            -> PreviousAgentEvidence.Witness
+        {
+            let status = PeerStatus.standby("beta").with {
+                ($0.isReceivingWAL, $0.failsafePromiseRecipient) = (isStreaming, promisedTo)
+            }
+            return .init(
+                member: .replica("beta"), reachedAgentID: id, status: status.response,
+                streamsFromLocalServer: isConnected)
+        }
+        func evidence(_ witnesses: PreviousAgentEvidence.Witness...) -> PreviousAgentEvidence {
+            PreviousAgentEvidence(witnesses: witnesses, ownAgentID: "new", me: "alpha")
+        }
+        #expect(evidence(witness(reaching: "new"), witness()) == .gone)
+        #expect(evidence(witness(isStreaming: true, isConnected: true)) == .gone)
+        #expect(evidence(witness()) == .inconclusive)
+        #expect(evidence(witness(reaching: "new", isStreaming: true)) == .inconclusive)
+        #expect(evidence(witness(reaching: "new"), witness(isStreaming: true)) == .inconclusive)
+        #expect(evidence(witness(reaching: "new"), witness(reaching: "old")) == .running)
+        #expect(evidence(witness(reaching: "new", promisedTo: "alpha")) == .running)
+    }
+
+    @Test func `an agent that has not retained the lock waits until it has expired`() {
         var cluster = Cluster.healthy
         _ = leader(in: &cluster)
         var next = Process("3", origin: "rebooted", startedAt: 500)

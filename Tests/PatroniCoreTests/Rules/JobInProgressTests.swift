@@ -13,11 +13,6 @@ import Testing
     /// alpha has won the key and replays what it has received, up to position 100 by now.
     static let promoting = Observation.primary.server(.standby()).busy(
         .promote, for: .seconds(3600), isPastReturn: true)
-    /// It was at `position` then, when it was last seen to move.
-    static func replayed(_ position: UInt64, secondsAgo: Int) -> (inout RuleState) -> Void {
-        let then = promoting.server(.standby(at: position)).with { $0.now = .start - .seconds(secondsAgo) }
-        return { $0.update(with: then) }
-    }
 
     static let rows: [Row] = [
         Row(
@@ -71,19 +66,14 @@ import Testing
             memory: { $0.wasPrimary() }, fires: "job-in-progress/keep-the-key",
             then: .settles(.renewedLock(during: .start(.primary)))),
         Row(
-            "a promotion replays for as long as it takes", promoting, memory: replayed(50, secondsAgo: 3600),
+            "a promotion has no time limit, even if its replay makes no progress", promoting,
+            memory: { $0.update(with: promoting.with { $0.now = .start - .seconds(3600) }) },
             fires: "job-in-progress/keep-the-key", then: .settles(.renewedLock(during: .promote))),
         Row(
-            "one that gets no further gives way, when somebody can take over", promoting,
-            memory: replayed(100, secondsAgo: 60), fires: "job-in-progress/promotion-stands-still",
+            "primary_start_timeout also limits the read-only start of a rebooted leader",
+            starting.busy(.start(.standby(.nobody)), for: .seconds(301)),
+            fires: "job-in-progress/primary-start-timeout",
             doing: [.cancelJob], then: .begins(.demote(.immediate))),
-        Row(
-            "a single record may take a while", promoting, memory: replayed(100, secondsAgo: 59),
-            fires: "job-in-progress/keep-the-key", then: .settles(.renewedLock(during: .promote))),
-        Row(
-            "when nobody can take over, it goes on", promoting, memory: replayed(100, secondsAgo: 600),
-            world: { $0.peers = [.silent("beta"), .silent("gamma")] }, fires: "job-in-progress/keep-the-key",
-            then: .settles(.renewedLock(during: .promote))),
         Row(
             "somebody else leads: our promotion is called off", .standby.busy(.promote),
             fires: "job-in-progress/lost-the-key", doing: [.cancelJob], then: .settles(.recheckingAfterJobCancellation)),

@@ -1,5 +1,6 @@
 // The leader key is renewed before anything else, and losing it stops a primary.
 // Facts: HA-044, HA-123, HA-149, HA-162, HA-348.
+// A primary that has lost the lock is stopped in immediate mode (HA-143).
 
 import Testing
 

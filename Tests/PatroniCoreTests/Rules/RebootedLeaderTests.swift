@@ -38,6 +38,17 @@ import Testing
             memory: { $0.update(with: rebooted) }, fires: "leader-race/healthiest", doing: [.acquireLeaderLock],
             then: .begins(.promote)),
         Row(
+            "the leader keeps its lock although a replica has received the start of an incomplete record",
+            Observation.primary.server(.standby(streaming: false)).noLease, memory: { $0.update(with: rebooted) },
+            world: { $0.peers = [.standby("beta", at: 128).with { $0.replayedPosition = LSN(100) }] },
+            fires: "holding-the-lock/promote", then: .begins(.promote)),
+        Row(
+            "the leader releases its lock if a replica has replayed more",
+            Observation.primary.server(.standby(streaming: false)).noLease, memory: { $0.update(with: rebooted) },
+            world: { $0.peers = [.standby("beta", at: 128).with { $0.replayedPosition = LSN(128) }] },
+            fires: "unverified-lock/not-eligible", doing: [.releaseLeaderLock],
+            then: .settles(.releasedUnverifiedLock(.behindOtherMember("beta", ByteCount(28))))),
+        Row(
             "a replica yields to that leader although it is tagged nofailover",
             replica.cluster { $0.change("alpha") { $0 = $0.tagged("nofailover") } },
             world: { $0.peers = [recovering.with { $0.position = LSN(101) }] }, fires: "leader-race/peer-is-ahead",

@@ -121,6 +121,26 @@ extension Seal {
             "beta lacks the watchdog that is required", .sealed.with { $0.watchdogProblem = "no device" },
             fires: "sealed-failover/without-watchdog", then: .settles(.watchdogUnusable("no device"))),
         Row(
+            "in strict mode, gamma can confirm the commits of beta",
+            .sealed.settings { $0.isSynchronousModeStrict = true },
+            fires: "sealed-failover/take-over", doing: [.takeOverInSealedFailover], then: .begins(.promote)),
+        Row(
+            "in strict mode, gamma is down too, although its member key has not expired",
+            .sealed.settings { $0.isSynchronousModeStrict = true }.cluster { $0.sync.quorum = 0 }
+                .gamma { $0.sealedFailoverStatus = SealedFailoverStatus() },
+            fires: "sealed-failover/cannot-commit", then: .settles(.couldNotCommitAfterTakeover)),
+        Row(
+            "the isolated leader of a strict pair stays, because its standby could not commit",
+            .unheard.settings { $0.isSynchronousModeStrict = true }.cluster {
+                $0.sync = SyncState(leader: "alpha", standbys: ["beta"], version: KeyVersion(5))
+                $0.members.removeAll { $0.name == "gamma" }
+            }, fires: "holding-the-lock/no-action", then: .settles(.leading)),
+        Row(
+            "an isolated leader stays if no standby is eligible for promotion",
+            .unheard.cluster { cluster in
+                for name in ["beta", "gamma"] as [MemberName] { cluster.change(name) { $0 = $0.tagged("nofailover") } }
+            }, fires: "holding-the-lock/no-action", then: .settles(.leading)),
+        Row(
             "beta's promotion was just called off", .sealed, memory: { $0.raceBackoffUntil = .start + .seconds(10) },
             fires: "sealed-failover/backing-off", then: .settles(.backingOffAfterFailedPromotion)),
         Row(

@@ -89,52 +89,117 @@ import Testing
             $0.unresponsiveSince = .start - .seconds(seconds)
         }
     }
+    static let sealing = leader.cluster { cluster in
+        for index in cluster.members.indices { cluster.members[index].sealedFailoverStatus = SealedFailoverStatus() }
+    }
+    static let synchronous = sealing.settings { $0.synchronousMode = .on }.cluster {
+        $0.sync = SyncState(leader: "alpha", standbys: ["beta"])
+    }
+    static let quorum = sealing.settings { $0.synchronousMode = .quorum }.cluster {
+        $0.sync = SyncState(leader: "alpha", quorum: 1, standbys: ["beta", "gamma"])
+    }
+    static let storageFault = PrimaryLiveness.respondedWithoutStorage(at: .start, lastSignOfLife: nil)
 
-    @Test func `the final check comes immediately before the kill`() {
+    static func waits(because reason: String? = nil) -> Then {
+        .settles(
+            .serverUnresponsive(
+                "no answer in 2 s" + (reason.map { "; PostgreSQL is left running because \($0)" } ?? "")))
+    }
+    static let keepsCommits = waits(
+        because: #"a failover could lose commits. HINT: If the storage does not recover, run "patronictl failover"."#)
+
+    @Test(arguments: [leader, synchronous]) func `the final check comes immediately before the kill`(now: Observation) {
         var memory = RuleState()
-        Self.silentFor(15)(&memory)
-        let decisions = Transcript.of(Self.leader, memory).decisions.drop { $0 != .fetch(.statusOfPeers) }
+        Self.silentFor(20)(&memory)
+        let decisions = Transcript.of(now, memory).decisions.drop { $0 != .fetch(.statusOfPeers) }
         #expect(
-            Array(decisions.prefix(3)) == [
-                .fetch(.statusOfPeers), .fetch(.ownPrimaryLiveness),
+            Array(decisions.prefix(4)) == [
+                .fetch(.statusOfPeers), .fetch(.storageOfPeers(["beta", "gamma"])), .fetch(.ownPrimaryLiveness),
                 .act(.startJob(.demote(.immediate)), because: .stoppedUnresponsivePrimary),
             ])
     }
 
-    static let rows: [Row] = [
+    static let rows = earlyFailoverRows + lateFailoverRows + otherRows
+
+    static let earlyFailoverRows: [Row] = [
         Row(
-            "busy for a moment", leader, memory: silentFor(5), fires: "not-answering/wait",
-            then: .settles(.serverUnresponsive("no answer in 2 s"))),
+            "a synchronous standby with working storage takes over early", synchronous, memory: silentFor(5),
+            world: { $0.liveness = storageFault }, fires: "not-answering/give-way", then: .begins(.demote(.immediate))),
         Row(
-            "silent for half a ttl, and somebody can take over", leader, memory: silentFor(15),
-            fires: "not-answering/give-way", then: .begins(.demote(.immediate))),
+            "the primary is slow for a moment", synchronous, memory: silentFor(4), fires: "not-answering/wait",
+            then: waits()),
         Row(
-            "the primary is not killed if the only replica is on an older timeline", leader.history(2),
-            memory: silentFor(15), world: { $0.peers = [.silent("beta"), .standby("gamma", timeline: 1)] },
-            fires: "not-answering/wait", then: .settles(.serverUnresponsive("no answer in 2 s"))),
+            "the storage of the synchronous standby has stalled too", synchronous, memory: silentFor(300),
+            world: { $0.storage["beta"] = false }, fires: "not-answering/wait",
+            then: waits(because: "the storage of beta has also stalled")),
         Row(
-            "the status query fails, but WAL is being written", leader, memory: silentFor(100),
-            world: { $0.liveness = .seen(.walWritten, at: .start - .seconds(14)) }, fires: "not-answering/wait",
-            then: .settles(
-                .serverUnresponsive("no answer in 2 s; PostgreSQL is left running because WAL is being written"))),
+            "a standby that cannot report on its storage is no reason to act early", synchronous, memory: silentFor(29),
+            world: { $0.storage = [:] }, fires: "not-answering/wait", then: waits()),
         Row(
-            "the last sign of life is half a ttl old", leader, memory: silentFor(100),
-            world: { $0.liveness = .seen(.walWritten, at: .start - .seconds(15)) }, fires: "not-answering/give-way",
+            "sealed_failover: off disables the early failover",
+            synchronous.settings { $0.allowsSealedFailover = false },
+            memory: silentFor(29), fires: "not-answering/wait", then: waits()),
+        Row(
+            "all quorum standbys work", quorum, memory: silentFor(5), fires: "not-answering/give-way",
             then: .begins(.demote(.immediate))),
         Row(
-            "not yet half a ttl", leader, memory: silentFor(14), fires: "not-answering/wait",
-            then: .settles(.serverUnresponsive("no answer in 2 s"))),
+            "one quorum standby cannot prove that it has every commit", quorum, memory: silentFor(5),
+            world: { $0.peers = [.standby("beta"), .silent("gamma")] }, fires: "not-answering/wait", then: waits()),
         Row(
-            "synchronous: only a synchronous standby can take over, and that one is silent",
-            leader.settings { $0.synchronousMode = .on }.cluster {
-                $0.sync = SyncState(leader: "alpha", standbys: ["beta"])
-            },
-            memory: silentFor(31), world: { $0.peers = [.silent("beta"), .standby("gamma")] },
-            fires: "not-answering/wait", then: .settles(.serverUnresponsive("no answer in 2 s"))),
+            "in strict mode, the successor could not commit alone",
+            synchronous.settings { $0.isSynchronousModeStrict = true },
+            memory: silentFor(5), world: { $0.peers = [.standby("beta"), .silent("gamma")] },
+            fires: "not-answering/wait",
+            then: waits()),
         Row(
-            "silent, but nobody can take over", leader, memory: silentFor(31),
-            world: { $0.peers = [.silent("beta"), .silent("gamma")] }, fires: "not-answering/wait",
-            then: .settles(.serverUnresponsive("no answer in 2 s"))),
+            "sealed_failover: always needs no proof",
+            sealing.settings { $0.allowsAsyncSealedFailover = true }.cluster {
+                $0.successors = TakeoverList(of: "alpha", ["beta"], after: .seconds(5))
+            }, memory: silentFor(5), world: { $0.liveness = storageFault }, fires: "not-answering/give-way",
+            then: .begins(.demote(.immediate))),
+        Row(
+            "the status query fails, but WAL is being written", synchronous, memory: silentFor(100),
+            world: { $0.liveness = .seen(.walWritten, at: .start - .seconds(4)) }, fires: "not-answering/wait",
+            then: waits(because: "WAL is being written")),
+    ]
+
+    static let lateFailoverRows: [Row] = [
+        Row(
+            "an asynchronous primary is killed ttl after its last response", leader, memory: silentFor(20),
+            world: { $0.storage = [:] }, fires: "not-answering/give-way-after-ttl", then: .begins(.demote(.immediate))),
+        Row("it is not killed sooner", leader, memory: silentFor(19), fires: "not-answering/wait", then: waits()),
+        Row(
+            "an asynchronous primary that responds is kept during a storage stall", leader, memory: silentFor(300),
+            world: { $0.liveness = storageFault }, fires: "not-answering/wait", then: keepsCommits),
+        Row(
+            "an operator overrides that", leader.asked(.failover(to: "beta")), memory: silentFor(15),
+            world: { $0.liveness = storageFault }, fires: "not-answering/manual-failover",
+            then: .begins(.demote(.immediate))),
+        Row(
+            "a switchover does not, because it must not lose commits", leader.asked(.switchover(to: "beta")),
+            memory: silentFor(300), world: { $0.liveness = storageFault }, fires: "not-answering/wait",
+            then: keepsCommits),
+        Row(
+            "the primary is not killed if the only replica is on an older timeline", leader.history(2),
+            memory: silentFor(20), world: { $0.peers = [.silent("beta"), .standby("gamma", timeline: 1)] },
+            fires: "not-answering/wait", then: waits()),
+        Row(
+            "a sign of life postpones the kill", leader, memory: silentFor(100),
+            world: { $0.liveness = .seen(.walWritten, at: .start - .seconds(19)) }, fires: "not-answering/wait",
+            then: waits(because: "WAL is being written")),
+        Row(
+            "an old sign of life does not", leader, memory: silentFor(100),
+            world: { $0.liveness = .seen(.walWritten, at: .start - .seconds(20)) },
+            fires: "not-answering/give-way-after-ttl", then: .begins(.demote(.immediate))),
+        Row(
+            "only a synchronous standby can take over, and it is unreachable", synchronous, memory: silentFor(31),
+            world: { $0.peers = [.silent("beta"), .standby("gamma")] }, fires: "not-answering/wait", then: waits()),
+        Row(
+            "no replica is reachable", leader, memory: silentFor(31),
+            world: { $0.peers = [.silent("beta"), .silent("gamma")] }, fires: "not-answering/wait", then: waits()),
+    ]
+
+    static let otherRows: [Row] = [
         Row(
             "somebody else leads: it may still accept writes", leader.ledBy("beta"), memory: silentFor(1),
             fires: "not-answering/primary-without-key", then: .begins(.demote(.immediateWithoutLock))),

@@ -132,6 +132,7 @@ struct ModelCluster {
             // Nobody takes part in sealed failover here; the simulator has it.
             case .fetch(.leaderReachability): turn.record(.membersReachingLeader([]))
             case .fetch(.ownPrimaryLiveness): turn.record(.ownPrimaryLiveness(.noSignOfLife))
+            case .fetch(.storageOfPeers): turn.record(.storageOfPeers([:]))
             case .fetch(.serverOfFormerLeader): turn.record(.isFormerLeaderServerRunning(false))
             case .fetch(.failsafeConsent(let circle, by: _)): turn.record(askFailsafe(circle, index))
             case .fetch(.upstreamSettingsCheck(let target)):

@@ -12,6 +12,7 @@ struct World: Sendable, Hashable {
     var hearing: [MemberName] = []
     var liveness = PrimaryLiveness.noSignOfLife
     var isFormerLeaderServerRunning = false
+    var storage: [MemberName: Bool] = ["beta": true, "gamma": true]
     var upstream: RecoverySettingsStatus = .upToDate
     var failsafe: [FailsafeReply] = [.accepted("beta"), .accepted("gamma")]
     /// How long each question and each deed takes.
@@ -31,6 +32,7 @@ struct World: Sendable, Hashable {
         }
         switch decision {
         case .fetch(.ownPrimaryLiveness): return .ownPrimaryLiveness(liveness)
+        case .fetch(.storageOfPeers): return .storageOfPeers(storage)
         case .fetch(.serverOfFormerLeader): return .isFormerLeaderServerRunning(isFormerLeaderServerRunning)
         case .fetch(.leaderReachability): return .membersReachingLeader(hearing)
         case .act(.takeOverInSealedFailover, _):

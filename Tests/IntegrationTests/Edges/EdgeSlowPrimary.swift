@@ -1,0 +1,194 @@
+// A primary that is slow or pauses is given up only for a successor that can do better.
+
+import Glibc
+import TestSupport
+import Testing
+
+extension IntegrationTests {
+    @Suite("Slow primaries", .edge) struct EdgeSlowPrimary {
+        /// Blocks each sync of a file for as long as its path matches the pattern in the file `STALL`.
+        private static let stallLibrary = """
+            #include <fnmatch.h>
+            #include <stdio.h>
+            #include <stdlib.h>
+            #include <unistd.h>
+            int fsync(int fd) {
+                char link[64], path[1024] = "", pattern[1024];
+                snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+                if (readlink(link, path, sizeof path - 1) < 0) return 0;
+                for (FILE *file; (file = fopen(getenv("STALL"), "re")); usleep(50000)) {
+                    int matches = fscanf(file, "%1023s", pattern) == 1 && fnmatch(pattern, path, 0) == 0;
+                    fclose(file);
+                    if (!matches) break;
+                }
+                return 0;
+            }
+            int fdatasync(int fd) { return fsync(fd); }
+            """
+
+        private struct Pair {
+            let cluster: TestCluster
+            let stallFile: String
+            let postmaster: Int32?
+            var primary: TestMember { cluster.members[0] }
+            var replica: TestMember { cluster.members[1] }
+
+            func stall(_ pattern: String) async throws { try await Shell.check("echo '\(pattern)' > \(stallFile)") }
+            func endStall() async throws { try await Shell.check("rm \(stallFile)") }
+
+            func expectPrimarySurvives(for duration: Duration) async throws {
+                try await steadily("the primary keeps running", for: duration, every: .seconds(1)) {
+                    await primary.postmasterPID() == postmaster
+                }
+            }
+
+            /// Stops the agents, their fencers and their servers, as a pause of the hosts does.
+            func pause(_ members: [TestMember], for duration: Duration) async throws {
+                var (fencers, others) = ([Int32](), [Int32]())
+                for member in members {
+                    let found = try await Shell.check("pgrep -f '^patroni: fencer for \(member.dataDirectory)/'")
+                    fencers += found.split(whereSeparator: \.isNewline).compactMap { Int32($0) }
+                    member.agent?.send(SIGSTOP)
+                    others += try await member.freezePostgres()
+                }
+                for pid in fencers { kill(pid, SIGSTOP) }
+                try await Task.sleep(for: duration)
+                for pid in others + fencers { kill(pid, SIGCONT) }
+                for member in members { member.agent?.send(SIGCONT) }
+            }
+        }
+
+        private static func withPair(
+            _ settings: [String] = [], postgres: [String] = [], _ body: (Pair) async throws -> Void
+        ) async throws {
+            let lab = try await Lab.shared.value
+            let folder = try await Shell.check("mktemp -d \(lab.folder)/stall.XXXXXX")
+            try await Shell.check(
+                "chmod 755 \(folder) && printf %s \(Shell.quoted(stallLibrary)) | cc -shared -fPIC -o \(folder)/stall.so -x c -"
+            )
+            var options = ClusterOptions()
+            options.dynamic += settings
+            options.postgres = postgres
+            options.environment = ["LD_PRELOAD": "\(folder)/stall.so", "STALL": "\(folder)/pattern"]
+            try await TestCluster.with(.etcd3, members: [lab.ours, lab.ours], options: options) { cluster in
+                try await cluster.write("CREATE TABLE t (id int)")
+                try await eventually("the synchronous standby") {
+                    try await cluster.key("sync").contains(cluster.members[1].name)
+                        || !settings.contains("synchronous_mode: true") ? true : nil
+                }
+                // The standby can take over once a heartbeat has announced `/sync`.
+                try await Task.sleep(for: .seconds(3))
+                try await body(
+                    Pair(
+                        cluster: cluster, stallFile: "\(folder)/pattern",
+                        postmaster: await cluster.members[0].postmasterPID()))
+            }
+        }
+
+        @Test func `a shutdown checkpoint outlasts the lease during a DCS outage`() async throws {
+            try await Self.withPair { pair in
+                try await pair.primary.sql("INSERT INTO t VALUES (1)")
+                try await pair.stall("\(pair.primary.dataDirectory)/base/*")
+                pair.cluster.etcd?.daemon.send(SIGSTOP)
+                try await eventually("the demotion", within: .seconds(40)) {
+                    try await pair.primary.status(of: "/primary") == 503 ? true : nil
+                }
+                try await pair.expectPrimarySurvives(for: .seconds(15))
+                try await pair.endStall()
+                try await eventually("the read-only start", within: .seconds(60)) {
+                    try await pair.primary.sql("SELECT pg_is_in_recovery()") == "t" ? true : nil
+                }
+                #expect(await !pair.primary.logged("received immediate shutdown"))
+                pair.cluster.etcd?.daemon.send(SIGCONT)
+                try await pair.cluster.waitForLeader(within: .seconds(60))
+            }
+        }
+
+        @Test func `a slow sync of the control file does not block the status query`() async throws {
+            try await Self.withPair(["synchronous_mode: true"]) { pair in
+                try await pair.stall("\(pair.primary.dataDirectory)/global/pg_control")
+                let checkpoint = Task { try await pair.primary.sql("CHECKPOINT") }
+                try await steadily("the primary is healthy", for: .seconds(10), every: .seconds(1)) {
+                    try await pair.primary.status(of: "/health") == 200
+                }
+                try await pair.endStall()
+                _ = await checkpoint.result
+            }
+        }
+
+        @Test func `a synchronous standby takes over only if its own storage works`() async throws {
+            try await Self.withPair(["synchronous_mode: true"]) { pair in
+                try await pair.stall("\(pair.cluster.folder)/*/pg_wal/*")
+                let commit = Task { try await pair.primary.sql("INSERT INTO t VALUES (1)") }
+                defer { commit.cancel() }
+                try await pair.expectPrimarySurvives(for: .seconds(30))
+                #expect(await pair.primary.logged("has also stalled"))
+                try await pair.stall("\(pair.primary.dataDirectory)/pg_wal/*")
+                try await pair.cluster.waitForLeader(otherThan: pair.primary, within: .seconds(40))
+                try await pair.endStall()
+            }
+        }
+
+        @Test func `an asynchronous primary with stalled storage is replaced only by a manual failover`() async throws {
+            try await Self.withPair { pair in
+                try await pair.stall("\(pair.primary.dataDirectory)/pg_wal/*")
+                let commit = Task { try await pair.primary.sql("INSERT INTO t VALUES (1)") }
+                defer { commit.cancel() }
+                try await pair.expectPrimarySurvives(for: .seconds(40))
+                #expect(await pair.primary.logged("a failover could lose commits"))
+                _ = try await pair.replica.control("failover --candidate \(pair.replica.name) --force")
+                try await pair.cluster.waitForLeader(otherThan: pair.primary, within: .seconds(40))
+                try await pair.endStall()
+            }
+        }
+
+        @Test(arguments: [true, false])
+        func `the primary continues after a pause of all hosts, or of its own in a strict pair`(isStrict: Bool)
+            async throws
+        {
+            try await Self.withPair(["synchronous_mode: true", "synchronous_mode_strict: \(isStrict)"]) { pair in
+                try await pair.pause(isStrict ? [pair.primary] : pair.cluster.members, for: .seconds(6))
+                try await pair.expectPrimarySurvives(for: .seconds(5))
+                try await pair.primary.sql("INSERT INTO t VALUES (1)")
+            }
+        }
+
+        @Test func `a standby that returns during a DCS outage confirms commits in strict mode`() async throws {
+            try await Self.withPair(["synchronous_mode: true", "synchronous_mode_strict: true", "failsafe_mode: true"])
+            { pair in
+                try await pair.primary.sql(
+                    """
+                    SET synchronous_commit = local; ALTER ROLE replicator NOLOGIN;
+                    """)
+                try await pair.primary.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_replication")
+                try await eventually("the placeholder", within: .seconds(40)) {
+                    try await pair.primary.sql("SHOW synchronous_standby_names").contains("placeholder") ? true : nil
+                }
+                pair.cluster.etcd?.daemon.send(SIGSTOP)
+                try await pair.primary.sql("SET synchronous_commit = local; ALTER ROLE replicator LOGIN")
+                try await eventually("the standby's name", within: .seconds(40)) {
+                    try await pair.primary.sql("SHOW synchronous_standby_names") == pair.replica.name ? true : nil
+                }
+                try await pair.primary.sql("INSERT INTO t VALUES (1)")
+                pair.cluster.etcd?.daemon.send(SIGCONT)
+            }
+        }
+
+        @Test func `a promotion does not request the history files of skipped timeline IDs from the archive`()
+            async throws
+        {
+            try await Self.withPair(postgres: ["recovery_conf: {restore_command: 'echo %f >> ../requested; false'}"]) {
+                pair in
+                try await pair.cluster.etcd?.put("/service/\(pair.cluster.scope)/timeline", "7")
+                try await pair.primary.stop()
+                try await pair.cluster.waitForLeader(otherThan: pair.primary)
+                #expect(try await pair.replica.timeline() == 8)
+                let requested = try await Shell.check("cat \(pair.replica.folder)/requested")
+                #expect(requested.contains("00000008.history") && !requested.contains("00000005.history"))
+                try await eventually("the original restore_command") {
+                    try await pair.replica.sql("SHOW restore_command").contains("case") ? nil : true
+                }
+            }
+        }
+    }
+}
