@@ -169,7 +169,7 @@ extension IntegrationTests {
                 "\(cluster.lab.asUser.joined(separator: " ")) \(original.implementation.agent) \(folder)/patroni.yml"
             async let exit = Shell.run("\(command) > \(folder)/agent.log 2>&1", seconds: 90)
             try await eventually("the clone waits for the lock") {
-                try await Shell.run("grep -q 'waiting for the lock to expire' \(folder)/agent.log").succeeded
+                try await Shell.run("grep -q 'waiting until the previous agent' \(folder)/agent.log").succeeded
                     ? true : nil
             }
             original.agent?.send(SIGCONT)

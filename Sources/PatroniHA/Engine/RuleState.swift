@@ -142,7 +142,10 @@ extension RuleState {
             }
         case .starting:
             wasPostgresRunning = true
-            startingSince = startingSince ?? observation.now
+            // A server that is shutting down also rejects connections.
+            let isStopping =
+                if case .restart = observation.job?.job { observation.job?.isIrreversible == false } else { false }
+            startingSince = isStopping ? nil : startingSince ?? observation.now
             unresponsiveSince = nil
             if observation.job == nil { deriveRoleFromControlData(observation) }
         case .unresponsive:

@@ -25,7 +25,7 @@ struct OperationLayer {
             lease: state.lease, observations: leadership.observationBuilder, suspension: leadership.suspension,
             syncReplication: leadership.syncReplication, syncPlanner: state.syncPlanner, publisher: status.publisher,
             walReceiver: status.walReceiver, divergence: divergenceResolver, checkpointer: services.checkpointer,
-            citusWorker: status.citusWorker,
+            stalledShutdown: services.stalledShutdown, jobs: state.jobs, citusWorker: status.citusWorker,
             postmaster: ports.server.postmaster, replication: ports.server.replication, slots: ports.server.slots,
             callbacks: ports.callbacks, time: ports.time)
         promoter = Promoter(

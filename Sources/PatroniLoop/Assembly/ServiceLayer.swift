@@ -16,6 +16,7 @@ struct ServiceLayer {
     let restorePlan: ReplacementPlanClient<ClusterRestore>
     let upgradeFiles: UpgradeFiles
     let replacementChecks: ReplacementChecks
+    let stalledShutdown: StalledShutdownMonitor
 
     init(ports: AgentPorts, state: StateLayer, status: StatusLayer, leadership: LeadershipLayer) {
         configApplier = ConfigurationApplier(
@@ -37,14 +38,18 @@ struct ServiceLayer {
         handover = HandoverMonitor(
             config: state.config, postgres: state.postgres, peers: ports.peers,
             postmaster: ports.server.postmaster, time: ports.time)
+        stalledShutdown = StalledShutdownMonitor(
+            config: state.config, cluster: state.cluster, requests: state.requests, lease: state.lease,
+            leaseKeeper: leadership.leaseKeeper, dcs: ports.dcs, peers: ports.peers,
+            postmaster: ports.server.postmaster,
+            monitor: ports.server.monitor, time: ports.time, log: ports.logger)
         shutdown = ShutdownCoordinator(
             cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState, jobs: state.jobs,
             jobRunner: jobRunner, lease: state.lease, leaseKeeper: leadership.leaseKeeper,
             observations: leadership.observationBuilder, postgresObserver: postgresObserver,
             suspension: leadership.suspension, publisher: status.publisher, board: status.statusBoard,
             memberStatus: status.memberStatus, citusWorker: status.citusWorker, handover: handover,
-            flightRecord: state.flightRecord, dcs: ports.dcs,
-            peers: ports.peers,
+            stalledShutdown: stalledShutdown, flightRecord: state.flightRecord, dcs: ports.dcs, peers: ports.peers,
             postmaster: ports.server.postmaster, monitor: ports.server.monitor, callbacks: ports.callbacks,
             time: ports.time, log: ports.logger)
         checkpointer = Checkpointer(

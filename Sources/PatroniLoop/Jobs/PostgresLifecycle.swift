@@ -21,6 +21,8 @@ final class PostgresLifecycle {
     private let walReceiver: WALReceiverMonitor
     private let divergence: DivergenceResolver
     private let checkpointer: Checkpointer
+    private let stalledShutdown: StalledShutdownMonitor
+    private let jobs: JobStatus
     private let citusWorker: CitusWorker
     private let postmaster: any PostmasterControl
     private let replication: any ReplicationControl
@@ -33,7 +35,7 @@ final class PostgresLifecycle {
         lease: LeaseStatus, observations: ObservationBuilder, suspension: SuspensionController,
         syncReplication: SyncReplicationManager, syncPlanner: SyncPlanner, publisher: StatusPublisher,
         walReceiver: WALReceiverMonitor, divergence: DivergenceResolver, checkpointer: Checkpointer,
-        citusWorker: CitusWorker,
+        stalledShutdown: StalledShutdownMonitor, jobs: JobStatus, citusWorker: CitusWorker,
         postmaster: any PostmasterControl, replication: any ReplicationControl, slots: any SlotManaging,
         callbacks: any RoleCallbacks, time: any TimeSource
     ) {
@@ -50,6 +52,8 @@ final class PostgresLifecycle {
         self.walReceiver = walReceiver
         self.divergence = divergence
         self.checkpointer = checkpointer
+        self.stalledShutdown = stalledShutdown
+        self.jobs = jobs
         self.citusWorker = citusWorker
         self.postmaster = postmaster
         self.replication = replication
@@ -111,9 +115,9 @@ final class PostgresLifecycle {
         let role = asPrimary ? .primary : standbyRole
         let upstream = asPrimary ? nil : cluster.upstream(for: situation.followTarget, settings)
         let isLeader = asPrimary && lease.isValid
-        if isLeader, postgres.status.isPrimary { await checkpointer.checkpointBeforeStop() }
-        if isLeader { await citusWorker.pauseClients() }
-        try await postmaster.stop(.fast, by: nil)
+        if isLeader { try await stopLeaderForRestart() } else { try await postmaster.stop(.fast, by: nil) }
+        // The start timeout counts from here.
+        jobs.markIrreversible()
         let timeout = timeout ?? settings.primaryStartTimeout
         if let upstream {
             try await postmaster.start(.standby(upstream), timeout: timeout)
@@ -126,6 +130,16 @@ final class PostgresLifecycle {
         divergence.recordServerStart()
         walReceiver.recordServerStart()
         await callbacks.didRestart(as: role)
+    }
+
+    private func stopLeaderForRestart(isolation: isolated any Actor = #isolation) async throws(JobFailure) {
+        let monitoring = stalledShutdown.start()
+        defer { monitoring.cancel() }
+        if postgres.status.isPrimary { await checkpointer.checkpointBeforeStop() }
+        await citusWorker.pauseClients()
+        try await postmaster.stop(.fast, by: nil)
+        monitoring.cancel()
+        if await monitoring.value { throw JobFailure("the leader lock was released during the shutdown") }
     }
 
     /// Changes the upstream server. The role is unchanged, so the reload or restart callback runs (HA-305, HA-306).

@@ -31,6 +31,7 @@ final class ShutdownCoordinator {
     private let memberStatus: MemberStatus
     private let citusWorker: CitusWorker
     private let handover: HandoverMonitor
+    private let stalledShutdown: StalledShutdownMonitor
     private let flightRecord: FlightRecordKeeper
     private let dcs: any DCSClient
     private let peers: any PeerClient
@@ -45,8 +46,7 @@ final class ShutdownCoordinator {
         jobRunner: JobRunner, lease: LeaseStatus, leaseKeeper: LeaseKeeper, observations: ObservationBuilder,
         postgresObserver: PostgresObserver, suspension: SuspensionController, publisher: StatusPublisher,
         board: StatusBoard, memberStatus: MemberStatus, citusWorker: CitusWorker, handover: HandoverMonitor,
-        flightRecord: FlightRecordKeeper,
-        dcs: any DCSClient,
+        stalledShutdown: StalledShutdownMonitor, flightRecord: FlightRecordKeeper, dcs: any DCSClient,
         peers: any PeerClient, postmaster: any PostmasterControl, monitor: any ServerMonitoring,
         callbacks: any RoleCallbacks, time: any TimeSource, log: Logger
     ) {
@@ -65,6 +65,7 @@ final class ShutdownCoordinator {
         self.memberStatus = memberStatus
         self.citusWorker = citusWorker
         self.handover = handover
+        self.stalledShutdown = stalledShutdown
         self.flightRecord = flightRecord
         self.dcs = dcs
         self.peers = peers
@@ -131,6 +132,8 @@ final class ShutdownCoordinator {
         // for PostgreSQL to exit.
         let stopResult = StopResult()
         var hasCheckpoint = false
+        var monitoring: Task<Bool, Never>?
+        defer { monitoring?.cancel() }
         while true {
             let step = shutdown.nextStep()
             let start = now
@@ -144,9 +147,7 @@ final class ShutdownCoordinator {
                     await citusWorker.pauseClients()
                 }
                 beginFastShutdown(after: observation, reportingTo: stopResult)
-                if wasLeader {
-                    Task { await fence(stopResult, at: { self.lease.fencingTime }, isolation: isolation) }
-                }
+                if wasLeader { monitoring = superviseLeaderShutdown(stopResult) }
                 event = .stopRequested
             case .waitForCheckpointOrExit(let timeout):
                 event = await waitForShutdownCheckpointOrExit(
@@ -154,6 +155,9 @@ final class ShutdownCoordinator {
                 if case .checkpointWritten = event {
                     hasCheckpoint = true
                     leaseKeeper.record(.writesStopped)
+                } else if case .serverStopped = event {
+                    monitoring?.cancel()
+                    if await monitoring?.value == true { return .stopped }
                 }
             case .queryPeerLSNs(let members):
                 let statuses = await peers.status(of: members, by: now + .seconds(2))
@@ -182,6 +186,17 @@ final class ShutdownCoordinator {
             record.append(ShutdownRecord.Step(step, event, began: start, took: now - start))
             shutdown.record(event)
         }
+    }
+
+    /// Returns the task of ``StalledShutdownMonitor/start(isolation:)``.
+    private func superviseLeaderShutdown(_ result: StopResult, isolation: isolated any Actor = #isolation) -> Task<
+        Bool, Never
+    > {
+        let monitoring = stalledShutdown.start()
+        Task { await fence(result, at: { self.lease.fencingTime }, isolation: isolation) }
+        // A killed process does not exit while it is blocked on storage.
+        Task { if await monitoring.value { result.resolve(.success(())) } }
+        return monitoring
     }
 
     private func publishStatus(isolation: isolated any Actor = #isolation) async {

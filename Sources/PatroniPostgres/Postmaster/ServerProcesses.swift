@@ -37,6 +37,12 @@ struct ServerProcess: Sendable, Hashable {
         typeAndActivity == nil || ["logger", "syslogger", "io worker "].contains(where: isBackgroundProcess)
     }
 
+    /// Whether a fast shutdown needs the process after the sessions have exited.
+    fileprivate var outlastsSessions: Bool {
+        let types = ["checkpointer", "archiver", "logger", "syslogger", "stats collector", "io worker "]
+        return isWALSender || types.contains(where: isBackgroundProcess)
+    }
+
     /// The LSN that a WAL sender has sent, from a title such as `walsender replicator 10.0.0.7(4711) streaming
     /// 0/3000148`.
     var sentLSN: LSN? {
@@ -129,9 +135,15 @@ extension Postmaster {
         return receivers.count
     }
 
-    /// Terminates the given WAL senders, resuming suspended ones so that they can exit. The rest of the server keeps
+    /// Terminates the children that a fast shutdown of a primary terminates first. The postmaster does that only after it
+    /// has synced `postmaster.pid`, and the sessions continue to commit in the meantime.
+    func terminateSessionsAndWriters() async {
+        await terminateChildren(children().filter { !$0.outlastsSessions && !$0.isSuspended }.map(\.pid))
+    }
+
+    /// Terminates the given children, resuming suspended ones so that they can exit. The rest of the server keeps
     /// running.
-    package func terminateSenders(_ pids: [Int32]) async {
+    package func terminateChildren(_ pids: [Int32]) async {
         let pid = pid
         await offPool {
             // Only children of this postmaster are signalled, because a PID can be reused after it was observed.

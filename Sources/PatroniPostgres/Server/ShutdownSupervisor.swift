@@ -84,11 +84,16 @@ struct ShutdownSupervisor {
         supervision.consumers = consumers?.mapValues(\.progress)
         var senderWarningDue: Moment? = consumers != nil ? time.now + StopSupervision.stallTimeout : nil
         var slownessWarningDue = time.now + instance.cluster.ttl
+        var mightHaveSessions = isPrimary && mode == .fast
         while !Task.isCancelled, deadline.map({ time.now < $0 }) ?? true {
             let next = time.now + (mode == .immediate ? Self.immediatePollInterval : Self.pollInterval)
             if await server.process.waitForExit(by: min(deadline ?? next, next), time: time) { return }
             let control = try? await instance.controlDataReader.read(by: time.now + .seconds(1))
             var snapshot = await server.observeShutdown(control?.state)
+            if mightHaveSessions, !snapshot.isFrozen {
+                mightHaveSessions = false
+                await server.terminateSessionsAndWriters()
+            }
             if let consumers { await addTraffic(of: consumers, to: &snapshot) }
             if let due = senderWarningDue, time.now >= due, control?.state != .shuttingDown,
                 !snapshot.walSenders.isEmpty
@@ -105,7 +110,7 @@ struct ShutdownSupervisor {
             case .wait: break
             case .terminateWALSenders(let senders):
                 await logTermination(of: senders, in: server, consumers: consumers)
-                await server.terminateSenders(senders)
+                await server.terminateChildren(senders)
             case .stopImmediately(let cause):
                 log.error("stopping PostgreSQL in immediate mode, without a shutdown checkpoint: \(cause.rawValue)")
                 return try await shutDown(server, .immediate, by: deadline)

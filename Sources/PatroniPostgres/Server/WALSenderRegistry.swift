@@ -100,7 +100,7 @@ final class WALSenderRegistry {
             else { continue }
             log.warning(
                 "terminating the WAL sender of member \"\(member)\", which receives no WAL and blocks the shutdown")
-            await postmaster.terminateSenders([sender.pid])
+            await postmaster.terminateChildren([sender.pid])
         }
     }
 }

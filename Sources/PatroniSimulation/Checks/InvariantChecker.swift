@@ -310,6 +310,7 @@ struct InvariantChecker {
         systemIdentifier = found
     }
 
+    var hasManualFailover: Bool { manualFailover != nil }
     mutating func recordManualFailover(to member: Int) { manualFailover = ManualFailover(candidateIndex: member) }
 
     private func isCandidateOfManualFailover(_ member: Int, at now: Moment) -> Bool {

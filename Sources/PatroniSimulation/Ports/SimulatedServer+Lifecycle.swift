@@ -90,7 +90,9 @@ extension SimulatedServer {
         world.fireTriggers(.stopRequested(member))
         log("PostgreSQL is stopped, \(mode.rawValue)")
         let server = world.postgresServers[id]
-        if mode == .immediate, case .stopping(wasPrimary: true, _) = server.phase, server.canWriteToDisk {
+        if mode == .immediate, case .stopping(wasPrimary: true, _) = server.phase, server.canWriteToDisk,
+            !world.invariantChecker.hasManualFailover
+        {
             world.recordViolation(.shutdownCompletes, "\(server.name) is crashed during its shutdown checkpoint")
         }
         world.postgresServers.stop(id, mode, takes: world.randomStopDuration(), at: world.now)

@@ -85,10 +85,12 @@ extension IntegrationTests {
             }
         }
 
-        @Test func `a shutdown checkpoint outlasts the lease during a DCS outage`() async throws {
+        /// The postmaster syncs its PID file before it signals any child.
+        @Test(arguments: ["base/*", "postmaster.pid"])
+        func `a slow shutdown outlasts the lease during a DCS outage`(slowFiles: String) async throws {
             try await Self.withPair { pair in
                 try await pair.primary.sql("INSERT INTO t VALUES (1)")
-                try await pair.stall("\(pair.primary.dataDirectory)/base/*")
+                try await pair.stall("\(pair.primary.dataDirectory)/\(slowFiles)")
                 pair.cluster.etcd?.daemon.send(SIGSTOP)
                 try await eventually("the demotion", within: .seconds(40)) {
                     try await pair.primary.status(of: "/primary") == 503 ? true : nil
@@ -101,6 +103,33 @@ extension IntegrationTests {
                 #expect(await !pair.primary.logged("received immediate shutdown"))
                 pair.cluster.etcd?.daemon.send(SIGCONT)
                 try await pair.cluster.waitForLeader(within: .seconds(60))
+            }
+        }
+
+        @Test func `a slow restart outlasts primary_start_timeout, and is ended by a manual failover`() async throws {
+            try await Self.withPair(["primary_start_timeout: 3"]) { pair in
+                try await pair.stall("\(pair.primary.dataDirectory)/postmaster.pid")
+                let restart = Task {
+                    try await pair.primary.control("restart \(pair.cluster.scope) \(pair.primary.name) --force")
+                }
+                defer { restart.cancel() }
+                try await pair.expectPrimarySurvives(for: .seconds(25))
+                _ = try await pair.replica.control("failover --candidate \(pair.replica.name) --force")
+                try await pair.cluster.waitForLeader(otherThan: pair.primary, within: .seconds(40))
+                try await pair.endStall()
+            }
+        }
+
+        @Test func `an exiting agent with stalled storage releases the lock to a replica whose storage works`()
+            async throws
+        {
+            try await Self.withPair { pair in
+                try await pair.stall("\(pair.cluster.folder)/*/pg_wal/*")
+                pair.primary.agent?.send(SIGTERM)
+                try await pair.expectPrimarySurvives(for: .seconds(35))
+                try await pair.stall("\(pair.primary.dataDirectory)/pg_wal/*")
+                try await pair.cluster.waitForLeader(otherThan: pair.primary, within: .seconds(40))
+                try await pair.endStall()
             }
         }
 

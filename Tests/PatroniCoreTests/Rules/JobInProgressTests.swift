@@ -48,14 +48,14 @@ import Testing
             fires: "job-in-progress/keep-the-key", then: .settles(.renewedLock(during: .start(.primary)))),
         Row(
             "an operator's restart has the operator's limit",
-            starting.busy(.restart(startTimeout: .seconds(60)), for: .seconds(100)),
+            starting.busy(.restart(startTimeout: .seconds(60)), for: .seconds(100), isPastReturn: true),
             memory: {
                 $0.wasPrimary()
                 $0.startingSince = .start - .seconds(61)
             }, fires: "job-in-progress/primary-start-timeout", doing: [.cancelJob], then: .begins(.demote(.immediate))),
         Row(
             "stopping before a restart does not count as starting",
-            starting.busy(.restart(startTimeout: .seconds(60)), for: .seconds(100)),
+            starting.busy(.restart(startTimeout: .seconds(60)), for: .seconds(100), isPastReturn: true),
             memory: {
                 $0.wasPrimary()
                 $0.startingSince = .start - .seconds(5)
