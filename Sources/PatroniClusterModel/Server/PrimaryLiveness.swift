@@ -8,7 +8,7 @@ package enum PrimaryLiveness: Sendable, Hashable, Codable {
     case noSignOfLife
     /// The most recent sign of life.
     case seen(SignOfLife, at: Moment)
-    /// PostgreSQL has responded although its storage has stalled or failed, and has shown no sign of life since.
+    /// PostgreSQL has responded although its storage has stalled or failed, and has shown no activity since.
     case respondedWithoutStorage(at: Moment, lastSignOfLife: Moment?)
 
     /// The activity of a primary is observed from this long after an unanswered query was sent. The time for which the
