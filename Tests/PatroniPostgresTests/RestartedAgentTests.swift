@@ -71,6 +71,84 @@ import Testing
         }
     }
 
+    private func isLowerLimitPending(on server: ManagedServer) async -> Bool {
+        await server.monitor.observe(leaderTimeline: nil, by: soon()).parametersPendingRestart["max_connections"] != nil
+    }
+
+    @Test func `a replica reports a raised limit as pending after its start was cancelled`() async throws {
+        let member = try TestMember("alpha")
+        try await withMembers(member) {
+            try await member.bootstrap()
+            try await member.stop()
+            let (waiting, released) = (
+                FilePath(member.directory + "/waiting"), FilePath(member.directory + "/released")
+            )
+            let command = "touch \(waiting); until test -e \(released); do sleep 0.1; done; false"
+            var changed = settings(of: member, with: "restore_command", .string(command))
+            changed.agentControlledParameters["max_connections"] = 26
+            let server = try await member.database().server
+            await server.configuration.apply(changed, cluster: ClusterSettings(), force: false)
+
+            let token = JobToken()
+            let start = JobToken.$current.withValue(token) {
+                Task { try await server.postmaster.start(.standby(.nobody), timeout: .seconds(60)) }
+            }
+            try await eventually("the start") { FileReading.exists(waiting) }
+            token.cancel()
+            await #expect(throws: JobFailure.self) { try await start.value }
+            try AtomicFile.write(released, [UInt8]())
+
+            try await eventually("a replica") { try await member.value("SELECT pg_is_in_recovery()") == "t" }
+            try #require(try await member.value("SHOW max_connections") != "26")
+            try await steadily("the pending restart", for: .seconds(1)) { await isLowerLimitPending(on: server) }
+        }
+    }
+
+    @Test func `a pending restart survives a change of the upstream directly after the reload`() async throws {
+        let member = try TestMember("alpha")
+        try await withMembers(member) {
+            try await member.bootstrap()
+            try await member.stop()
+            let database = try await member.database()
+            let server = database.server
+            try await server.postmaster.start(.standby(.nobody), timeout: .seconds(60))
+
+            var changed = member.server.settings
+            changed.agentControlledParameters["max_connections"] = 26
+            await server.configuration.apply(changed, cluster: ClusterSettings(), force: false)
+            // The first change of the upstream after an agent restart raises the limit in the file again.
+            await database.base.writer.recordServerFoundRunning()
+            try await server.replication.follow(.nobody, restart: false)
+            try await steadily("the pending restart", for: .seconds(3)) { await isLowerLimitPending(on: server) }
+        }
+    }
+
+    @Test func `a promotion that skips timeline IDs keeps a parameter that changes meanwhile`() async throws {
+        let member = try TestMember("alpha")
+        try await withMembers(member) {
+            try await member.bootstrap()
+            try await member.stop()
+            var changed = settings(of: member, with: "restore_command", "false")
+            let server = try await member.database().server
+            await server.configuration.apply(changed, cluster: ClusterSettings(), force: false)
+            try await server.postmaster.start(.standby(.nobody), timeout: .seconds(60))
+
+            var reservation = TimelineIDReservation(currentTimeline: Timeline(1), in: nil, wasStandbyCluster: false)
+            reservation.newTimeline = Timeline(3)
+            // If the test runs as root, PostgreSQL cannot read a placeholder that the promotion writes.
+            try SkippedTimelines.writePlaceholders(
+                for: reservation.skippedTimelines, parentTimeline: Timeline(1), in: member.server.files.walDirectory)
+            member.takeOwnership(of: ["pg_wal/00000002.history"])
+            changed.parameters["work_mem"] = "7MB"
+            try await server.postmaster.promote(reservation, by: soon(60)) { [changed] in
+                await server.configuration.apply(changed, cluster: ClusterSettings(), force: false)
+            }
+            let written = try await member.configuration.readParameters()
+            #expect(written["work_mem"] == "7MB")
+            #expect(written["restore_command"] == nil)
+        }
+    }
+
     @Test func `a clone is unconfirmed until the agent confirms it, even across an agent restart`() async throws {
         let (primary, replica) = (try TestMember("alpha"), try TestMember("beta"))
         try await withMembers(primary, replica) {

@@ -85,7 +85,7 @@ final class ConfigurationManager {
     }
 
     private func compareAndReload(force: Bool) async -> Bool {
-        guard !writer.isBootstrapping, let postmaster = tracker.runningPostmaster,
+        guard !writer.isBootstrapping, tracker.runningPostmaster != nil,
             let server = try? await instance.server()
         else { return false }
         do throws(SQLError) {
@@ -111,7 +111,7 @@ final class ConfigurationManager {
                 return false
             }
             log.info("PostgreSQL configuration items changed, reloading configuration.")
-            restarts.refreshAfterReload(server, postmaster)
+            restarts.refreshAfterReload()
             return true
         } catch {
             // A server must not keep the parameters of its previous role until it responds again.

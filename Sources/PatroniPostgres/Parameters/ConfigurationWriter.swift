@@ -247,34 +247,29 @@ package final class ConfigurationWriter {
         }
     }
 
-    /// Replaces a replica's `restore_command` for the duration of a promotion. Returns the parameters to pass to
-    /// ``enableRestoreCommand(_:)`` afterwards, or nil if nothing was changed.
-    func replaceRestoreCommand(with replacement: (String) -> String) async throws(JobFailure) -> Parameters? {
-        let server = try await instance.server()
-        // Before PostgreSQL 14, a change of restore_command requires a restart.
-        guard server.version >= 140_000, let writtenRecoverySettings else { return nil }
-        let parameters = await effectiveParameters(server)
-        let commands = [writtenRecoverySettings.parameters["restore_command"], parameters["restore_command"]]
-        guard let command = commands.compactMap(\.self).first(where: { !$0.isEmpty }).map(replacement) else {
-            return nil
+    /// Replaces a replica's `restore_command` for the duration of a promotion, and returns whether it had one.
+    /// The first write after the promotion removes the replacement.
+    func replaceRestoreCommand(with replacement: (String) -> String) async throws(JobFailure) -> Bool {
+        let isReplaced = try await writes.run { () async throws(JobFailure) in
+            let server = try await instance.server()
+            // Before PostgreSQL 14, a change of restore_command requires a restart.
+            guard server.version >= 140_000, let writtenRecoverySettings else { return false }
+            let parameters = await effectiveParameters(server)
+            let commands = [writtenRecoverySettings.parameters["restore_command"], parameters["restore_command"]]
+            guard let command = commands.compactMap(\.self).first(where: { !$0.isEmpty }).map(replacement) else {
+                return false
+            }
+            var replaced = DesiredConfiguration(parameters: parameters, recovery: writtenRecoverySettings)
+            replaced.parameters["restore_command"] = command
+            replaced.recovery?.parameters["restore_command"] = command
+            try await writeFiles(replaced, server)
+            writtenParameters["restore_command"] = parameters["restore_command"]
+            try tracker.reload()
+            return true
         }
-        var replaced = DesiredConfiguration(parameters: parameters, recovery: writtenRecoverySettings)
-        replaced.parameters["restore_command"] = command
-        replaced.recovery?.parameters["restore_command"] = command
-        try await write(replaced, server)
-        writtenParameters = parameters
-        try tracker.reload()
         // Pause briefly, so that the startup process reads the new settings before it receives the promotion request.
-        await time.sleep(until: time.now + .milliseconds(200))
-        return parameters
-    }
-
-    /// Writes `parameters` on the promoted server, so that its next recovery uses `restore_command` again.
-    func enableRestoreCommand(_ parameters: Parameters) async {
-        do throws(JobFailure) {
-            try await write(DesiredConfiguration(parameters: parameters), try await instance.server())
-            try? tracker.reload()
-        } catch { log.warning("could not re-enable restore_command after the promotion: \(error)") }
+        if isReplaced { await time.sleep(until: time.now + .milliseconds(200)) }
+        return isReplaced
     }
 
     /// Returns the names of the parameters that the installed PostgreSQL supports. The result is cached, because obtaining it

@@ -21,9 +21,6 @@ final class PendingRestartTracker {
     private let log: Logger
 
     private(set) var pending = PendingRestart()
-    /// The number of times that the agent has reloaded PostgreSQL. The result of a query for pending restarts is
-    /// discarded if this number changed while the query ran.
-    private var reloadCount = 0
     /// The value of `pg_conf_load_time()` on the status connection when the pending restarts were last refreshed.
     private var statusConnectionConfLoadTime: WallTime?
     /// The value of `pg_conf_load_time()` on the maintenance connection when the pending restarts were last refreshed.
@@ -41,80 +38,66 @@ final class PendingRestartTracker {
         log = base.log
     }
 
-    /// Replaces the set of parameter changes that are pending a restart. Called after a server start or a comparison
-    /// with the running server.
+    /// Sets the expected changes before a start or a reload. The next query of the server replaces them.
     func replace(with pending: PendingRestart) { self.pending = pending }
 
     /// Queries in the background which parameter changes are pending a restart. The query waits one second, so that
     /// PostgreSQL has time to process the reload that the agent has just requested.
-    func refreshAfterReload(_ server: LocalServer, _ postmaster: Postmaster) {
-        reloadCount += 1
-        let count = reloadCount
+    func refreshAfterReload() {
         Task {
             await time.sleep(until: time.now + .seconds(1))
-            let deadline = time.now + .seconds(10)
-            let values = OfflineSettingsReader(files: server.files, binaries: instance.binaries)
-            do throws(SQLError) {
-                let found = try await RunningSettings.pendingRestart(
-                    values, try await connections.maintenanceConnection(by: deadline), by: deadline)
-                guard isQueryResultStillValid(reloadCount: count, postmaster), found != pending else { return }
-                let others = found.changes.keys.filter { pending[$0] == nil }.sorted()
-                if !others.isEmpty {
-                    log.info(
-                        """
-                        pending restart for parameters that were changed outside the agent: \
-                        \(others.joined(separator: ", "))
-                        """
-                    )
-                }
-                pending = found
-                changes.yield()
-            } catch { log.warning("could not query PostgreSQL for parameters pending restart: \(error)") }
+            // If this query fails, the next observation repeats it.
+            (statusConnectionConfLoadTime, maintenanceConnectionConfLoadTime) = (nil, nil)
+            await refresh(loadTime: nil)
         }
     }
 
     /// Queries which parameter changes are pending a restart, if `loadTime` from the status query shows that PostgreSQL
-    /// has reloaded its configuration. The query runs in the background, because the maintenance connection might be
-    /// busy.
+    /// has started or has reloaded its configuration. The query runs in the background, because the maintenance
+    /// connection might be busy.
     func refreshIfReloaded(at loadTime: WallTime?) {
         if loadTime == statusConnectionConfLoadTime || isCheckingExternalReload || writer.isBootstrapping { return }
-        guard let postmaster = tracker.runningPostmaster else { return }
         isCheckingExternalReload = true
         Task {
-            await checkExternalReload(at: loadTime, postmaster, by: time.now + .seconds(10))
+            await refresh(loadTime: loadTime)
             isCheckingExternalReload = false
         }
     }
 
-    private func checkExternalReload(at loadTime: WallTime?, _ postmaster: Postmaster, by deadline: Moment) async {
-        let count = reloadCount
+    /// The result depends only on the server, its files and the settings. It is discarded if one of them has changed meanwhile.
+    private func refresh(loadTime: WallTime?) async {
+        let (revision, deadline) = (writer.revision, time.now + .seconds(10))
+        guard let postmaster = tracker.runningPostmaster, let server = try? await instance.server() else { return }
         do throws(SQLError) {
             let connection = try await connections.maintenanceConnection(by: deadline)
             let sessionLoadTime = try await connection.query(Self.loadTimeQuery, by: deadline).first?[0]
-            guard sessionLoadTime != maintenanceConnectionConfLoadTime, let server = try? await instance.server() else {
-                return
-            }
-            var found = try await RunningSettings.pendingRestart(
+            guard sessionLoadTime != maintenanceConnectionConfLoadTime else { return }
+            let unwritten = try await unwrittenChanges(of: server, connection, by: deadline)
+            let written = try await RunningSettings.pendingRestart(
                 OfflineSettingsReader(files: server.files, binaries: instance.binaries), connection, by: deadline)
-            guard isQueryResultStillValid(reloadCount: count, postmaster) else { return }
-            (statusConnectionConfLoadTime, maintenanceConnectionConfLoadTime) = (loadTime, sessionLoadTime)
-            // Keep the pending changes of parameters that the agent raised above their configured values. PostgreSQL
-            // cannot report these changes, because the configuration files contain the raised values.
-            let desired = writer.desiredParameters(server)
-            for (name, change) in pending.changes
-            where found[name] == nil && writer.writtenParameters[name] != desired[name] {
-                found[name] = change
+            guard revision == writer.revision, tracker.postmaster?.pid == postmaster.pid else { return }
+            if loadTime != nil {
+                (statusConnectionConfLoadTime, maintenanceConnectionConfLoadTime) = (loadTime, sessionLoadTime)
             }
+            let found = PendingRestart(unwritten.changes.merging(written.changes) { $1 })
             guard found != pending else { return }
             let names = found.changes.keys.sorted().joined(separator: ", ")
             log.info("\(names.isEmpty ? "no parameters are pending restart" : "parameters pending restart: \(names)")")
             pending = found
             changes.yield()
-        } catch { log.debug("could not determine whether PostgreSQL has reloaded its configuration: \(error)") }
+        } catch { log.debug("could not query PostgreSQL for parameters pending restart: \(error)") }
     }
 
-    /// Returns false if the agent has reloaded or restarted the server since a query began.
-    private func isQueryResultStillValid(reloadCount count: Int, _ postmaster: Postmaster) -> Bool {
-        count == reloadCount && tracker.postmaster?.pid == postmaster.pid
+    /// Returns the changes that PostgreSQL cannot report, because its files do not contain the desired values. For
+    /// example, a replica's limits are raised to those of the primary.
+    private func unwrittenChanges(
+        of server: LocalServer, _ connection: SQLConnection, by deadline: Moment
+    ) async throws(SQLError) -> PendingRestart {
+        let (desired, written) = (writer.desiredParameters(server), writer.writtenParameters)
+        let unwritten = desired.filter { desired[$0] != written[$0] }
+        guard !unwritten.isEmpty else { return PendingRestart() }
+        let running = try await RunningSettings.read(
+            ParameterDifference.namesToQuery(desired: unwritten, previous: [:]), connection, by: deadline)
+        return ParameterDifference(desired: unwritten, previous: [:], running: running).pendingRestart
     }
 }

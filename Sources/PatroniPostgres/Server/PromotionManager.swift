@@ -54,9 +54,9 @@ final class PromotionManager {
         guard let postmaster = tracker.postmaster else { throw JobFailure("PostgreSQL is not running") }
         // The primary's parameters and access rules must be in effect before the first write.
         await configuration.changeRole(isPrimary: true)
-        let parametersToRestore: Parameters?
+        let hasReplacedRestoreCommand: Bool
         do throws(JobFailure) {
-            parametersToRestore = try await limitArchiveAccess(for: claim)
+            hasReplacedRestoreCommand = try await limitArchiveAccess(for: claim)
             try await requestPromotion(of: postmaster, claim)
         } catch {
             // The job might have been cancelled, and a cancelled job cannot write files.
@@ -79,7 +79,7 @@ final class PromotionManager {
         hasExitedDuringPromotion = !isPrimary && postmaster.hasExited
         if isPrimary {
             await removeMarker(by: time.now + .seconds(1))
-            if let parametersToRestore { await writer.enableRestoreCommand(parametersToRestore) }
+            if hasReplacedRestoreCommand { await writer.writeAndReload() }
             lostWAL.serverWasPromoted()
             return
         }
@@ -96,24 +96,24 @@ final class PromotionManager {
     }
 
     /// Keeps PostgreSQL from reading files that it has in `pg_wal` from the archive, in the two cases in which that is
-    /// harmful. Returns the parameters to restore after the promotion.
-    private func limitArchiveAccess(for claim: TimelineIDReservation) async throws(JobFailure) -> Parameters? {
+    /// harmful. Returns whether `restore_command` was replaced.
+    private func limitArchiveAccess(for claim: TimelineIDReservation) async throws(JobFailure) -> Bool {
         guard hasExitedDuringPromotion else {
             // PostgreSQL requests the history file of every skipped ID, and each request to a failing archive can be slow.
             return claim.skippedTimelines.isEmpty
-                ? nil : try await writer.replaceRestoreCommand(with: SkippedTimelines.preferringLocalHistoryFiles)
+                ? false : try await writer.replaceRestoreCommand(with: SkippedTimelines.preferringLocalHistoryFiles)
         }
         // PostgreSQL rereads its last WAL segment, and tries the archive first. If the old primary crashed while archiving
         // that segment, the archived copy can be truncated, and then every promotion on every member fails.
-        let parameters = try await writer.replaceRestoreCommand { _ in "" }
-        if parameters != nil {
+        let isReplaced = try await writer.replaceRestoreCommand { _ in "" }
+        if isReplaced {
             log.warning(
                 """
                 promoting with restore_command disabled: PostgreSQL exited during the previous promotion, possibly \
                 because of a truncated WAL segment in the archive
                 """)
         }
-        return parameters
+        return isReplaced
     }
 
     private func requestPromotion(of postmaster: Postmaster, _ claim: TimelineIDReservation) async throws(JobFailure) {

@@ -81,13 +81,18 @@ struct ServerLauncher {
         await lostWAL.serverWillStart(server, asReplica: recovery != nil)
         parameters = await raiseParametersForExistingSlots(parameters, pendingRestart: &pending)
         if recovery == nil { await raiseLimitForPreparedTransactions(in: &parameters, pendingRestart: &pending) }
-        try await launch(server, DesiredConfiguration(parameters: parameters, recovery: recovery), timeout: timeout)
-        restarts.replace(with: pending)
+        try await launch(
+            server, DesiredConfiguration(parameters: parameters, recovery: recovery), pending: pending, timeout: timeout
+        )
     }
 
     /// Writes `desired` to the configuration files, launches the postmaster and waits until it accepts connections.
-    func launch(_ server: LocalServer, _ desired: DesiredConfiguration, timeout: Duration) async throws(JobFailure) {
-        restarts.replace(with: PendingRestart())
+    /// `pending` holds the configured values that `desired` cannot use yet.
+    func launch(
+        _ server: LocalServer, _ desired: DesiredConfiguration, pending: PendingRestart = PendingRestart(),
+        timeout: Duration
+    ) async throws(JobFailure) {
+        restarts.replace(with: pending)
         await connections.reconfigure(runningAddress: nil)
         let parameters = desired.parameters
         try await preparer.correctPermissions()
