@@ -196,6 +196,7 @@ final class SyncReplicationManager {
             return true
         } catch {
             log.error("could not restore the configured value of synchronous_standby_names: \(error)")
+            syncPlanner.recordStandbyNamesNotApplied()
             return false
         }
     }

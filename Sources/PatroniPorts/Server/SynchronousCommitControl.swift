@@ -10,6 +10,7 @@ package protocol SynchronousCommitControl: Sendable {
     func synchronousStatus(by deadline: Moment) async -> SynchronousStatus?
     /// Sets `synchronous_standby_names`.
     ///
-    /// - Throws: If the server is running, `names` is not empty, and commits could not be verified to wait for a standby.
+    /// - Throws: If the server is running, and the value was not written by `deadline` or commits could not be verified to
+    ///   wait for the standbys in `names`. The value might still take effect.
     func setSynchronousNames(_ names: SynchronousStandbyNamesSource, by deadline: Moment) async throws(JobFailure)
 }

@@ -15,6 +15,7 @@ final class SynchronousCommitManager {
     private let connections: ServerConnections
     private let writer: ConfigurationWriter
     private let scripts: ScriptRunner
+    private let time: any TimeSource
     private let log: Logger
     private let verifier: CommitWaitVerifier
     private let liveness: LivenessMonitor
@@ -25,6 +26,10 @@ final class SynchronousCommitManager {
     /// The PID of the postmaster for which the agent has verified that commits wait for a synchronous standby. Nil if
     /// this is unverified or no standby is required.
     private(set) var commitWaitVerifiedPID: Int32?
+    /// The last write of the configuration, which can outlast its caller's deadline if the disk stalls.
+    private var lastWrite: PendingValue<Result<Void, JobFailure>>?
+    /// Whether a write has changed the setting, and no caller has waited for the reload yet.
+    private var hasUnconfirmedChange = false
 
     init(_ base: BaseComponents) {
         instance = base.instance
@@ -32,6 +37,7 @@ final class SynchronousCommitManager {
         connections = base.connections
         writer = base.writer
         scripts = base.scripts
+        time = base.time
         log = base.log
         verifier = CommitWaitVerifier(base)
         liveness = base.liveness
@@ -50,7 +56,8 @@ final class SynchronousCommitManager {
         if let lastAppliedNames, lastAppliedNames == (names, writer.revision) { return }
         guard let postmaster = tracker.runningPostmaster else { return }
         lastAppliedNames = nil
-        let isChanged = try await writer.applySynchronousSettings()
+        try await writeSettings(by: deadline)
+        let isChanged = exchange(&hasUnconfirmedChange, with: false)
         let revision = writer.revision
         if isChanged {
             let value = writer.writtenParameters.synchronousValues.standbyNames
@@ -67,6 +74,22 @@ final class SynchronousCommitManager {
         }
         lastAppliedNames = (names, revision)
         if isChanged { await emitWALRecord(by: deadline) }
+    }
+
+    /// The HA loop must renew the leader lock while the disk stalls, so a late write continues in the background. The next
+    /// call waits for it, because it might contain an earlier value.
+    private func writeSettings(by deadline: Moment) async throws(JobFailure) {
+        let timeout = JobFailure("timed out writing the PostgreSQL configuration")
+        if let lastWrite, await lastWrite.value(by: deadline, time: time) == nil { throw timeout }
+        let write = PendingValue<Result<Void, JobFailure>>()
+        lastWrite = write
+        Task {
+            do throws(JobFailure) {
+                if try await writer.applySynchronousSettings() { hasUnconfirmedChange = true }
+                write.resolve(.success(()))
+            } catch { write.resolve(.failure(error)) }
+        }
+        try (await write.value(by: deadline, time: time) ?? .failure(timeout)).get()
     }
 
     /// Writes a WAL record for the standbys to acknowledge. The commit of that record does not wait for a standby (HA-395).
