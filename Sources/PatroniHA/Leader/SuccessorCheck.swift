@@ -41,7 +41,7 @@ extension Situation {
             ? decision : nil
     }
 
-    /// Whether a leader should abandon a shutdown during which its storage has completed no write for `ttl`. The lock of an
+    /// Whether a leader should abandon a shutdown during which its storage or its server has stalled for `ttl`. The lock of an
     /// exiting Patroni expires after that time. Otherwise the failover must be requested, or lose no commits.
     package var shouldAbandonStalledShutdown: Bool {
         if observation.isAgentShuttingDown || isFailoverToOtherMemberRequested { return hasPossibleSuccessor }

@@ -144,5 +144,5 @@ extension ClusterSettings {
 
     /// The time from the first unanswered query until `ttl` after the last answered one. Unless the primary is polled
     /// between HA cycles, these two queries are `loop_wait` apart.
-    fileprivate var silentPrimaryTimeout: Duration { isSynchronous || takeoverListKey != nil ? ttl : ttl - loopWait }
+    package var silentPrimaryTimeout: Duration { isSynchronous || takeoverListKey != nil ? ttl : ttl - loopWait }
 }

@@ -45,7 +45,8 @@ struct ServiceLayer {
             failsafeService: leadership.failsafeService, peers: ports.peers, monitor: ports.server.monitor,
             replication: ports.server.replication, time: ports.time)
         stalledShutdown = StalledShutdownMonitor(
-            config: state.config, cluster: state.cluster, ruleState: state.ruleState,
+            config: state.config, cluster: state.cluster, postgres: state.postgres,
+            postgresObserver: postgresObserver, ruleState: state.ruleState,
             observations: leadership.observationBuilder, factFetcher: factFetcher, lease: state.lease,
             leaseKeeper: leadership.leaseKeeper, dcs: ports.dcs, postmaster: ports.server.postmaster,
             monitor: ports.server.monitor, time: ports.time, log: ports.logger)

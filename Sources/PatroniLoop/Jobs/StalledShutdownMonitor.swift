@@ -7,7 +7,8 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// A slow shutdown is left alone, unless an operator requests a failover or only this member's storage has stalled.
+/// A slow shutdown is left alone, unless an operator requests a failover, or only this member's storage or server has
+/// stalled.
 final class StalledShutdownMonitor {
     private static let interval: Duration = .seconds(2)
 
@@ -16,6 +17,8 @@ final class StalledShutdownMonitor {
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
+    private let postgresObserver: PostgresObserver
     private let ruleState: RuleStateHolder
     private let observations: ObservationBuilder
     private let factFetcher: FactFetcher
@@ -28,13 +31,16 @@ final class StalledShutdownMonitor {
     private let log: Logger
 
     init(
-        config: ActiveConfiguration, cluster: ClusterCache, ruleState: RuleStateHolder,
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache,
+        postgresObserver: PostgresObserver, ruleState: RuleStateHolder,
         observations: ObservationBuilder, factFetcher: FactFetcher, lease: LeaseStatus, leaseKeeper: LeaseKeeper,
         dcs: any DCSClient, postmaster: any PostmasterControl, monitor: any ServerMonitoring, time: any TimeSource,
         log: Logger
     ) {
         self.config = config
         self.cluster = cluster
+        self.postgres = postgres
+        self.postgresObserver = postgresObserver
         self.ruleState = ruleState
         self.observations = observations
         self.factFetcher = factFetcher
@@ -59,9 +65,11 @@ final class StalledShutdownMonitor {
         return Task {
             let probing = Task { await probeStorage(isolation: isolation) }
             defer { probing.cancel() }
-            await time.sleep(until: began + settings.ttl / 2)
+            await time.sleep(until: (postgres.unresponsiveSince ?? began) + settings.ttl / 2)
             while !Task.isCancelled, lease.isValid {
-                if let reason = await reasonToGiveUp(ignoring: earlierRequest), !Task.isCancelled, lease.isValid {
+                if let reason = await reasonToGiveUp(ignoring: earlierRequest, isolation: isolation), !Task.isCancelled,
+                    lease.isValid
+                {
                     log.error("stopping PostgreSQL in immediate mode and releasing the leader lock: \(reason)")
                     // The caller cancels this task as soon as PostgreSQL has exited.
                     return await Task { await giveUp(isolation: isolation) }.value
@@ -81,7 +89,9 @@ final class StalledShutdownMonitor {
     }
 
     /// The request that has caused this shutdown is no reason to interrupt it.
-    private func reasonToGiveUp(ignoring earlierRequest: FailoverRequest?) async -> String? {
+    private func reasonToGiveUp(ignoring earlierRequest: FailoverRequest?, isolation: isolated any Actor) async
+        -> String?
+    {
         guard let state = try? await dcs.readCluster(by: now + Self.interval), state.leaderName == me else {
             return nil
         }
@@ -91,11 +101,26 @@ final class StalledShutdownMonitor {
         if situation.isFailoverToOtherMemberRequested, state.failover != earlierRequest {
             return "a manual failover has been requested"
         }
-        guard hasStorageStalled else { return nil }
+        // No HA cycle observes PostgreSQL while the agent exits.
+        if observation.isAgentShuttingDown, await !postmaster.isFenced() { await postgresObserver.refresh() }
+        guard hasStorageStalled || isServerUnresponsive else { return nil }
         facts.peers = await factFetcher.peerStatuses()
         facts.storageOfPeers = await factFetcher.storage(of: situation.runningReplicas.map(\.name))
-        return hasStorageStalled && situation.shouldAbandonStalledShutdown
-            ? "the storage has completed no write for ttl, and another member can take over" : nil
+        guard situation.shouldAbandonStalledShutdown else { return nil }
+        if hasStorageStalled { return "the storage has completed no write for ttl, and another member can take over" }
+        return await isServerHung() ? "PostgreSQL shows no activity, and another member can take over" : nil
+    }
+
+    private var isServerUnresponsive: Bool {
+        postgres.unresponsiveSince.map { now - $0 >= settings.silentPrimaryTimeout } ?? false
+    }
+
+    /// A server that has ended its sessions is making progress, even if it does not respond.
+    private func isServerHung() async -> Bool {
+        guard isServerUnresponsive, await monitor.isStorageWritable(by: now + Self.interval),
+            await monitor.checkLiveness(by: now + Timeouts.query) == .noSignOfLife
+        else { return false }
+        return await !postmaster.isFenced()
     }
 
     private var hasStorageStalled: Bool { storageWorkedAt.map { now - $0 >= settings.ttl } ?? false }
