@@ -5,7 +5,7 @@ from dataclasses import replace
 from types import SimpleNamespace
 
 from soak.actions import ACTIONS, FAULT
-from soak.checkers import Availability, Fallbacks, Period, SplitBrain
+from soak.checkers import Availability, Fallbacks, Period, Processes, SplitBrain
 from soak.checkers.durability import excuse_for_loss, has_writer_decided
 from soak.cli import _exit_status
 from soak.cluster_setup import MemberSetup, Setup, Slowness
@@ -16,6 +16,7 @@ from soak.history import (
     LOCAL_ROWS,
     MISSING_WAL,
     PROMOTION,
+    READ_ONLY_PRIMARY,
     REWIND,
     ROWS,
     Event,
@@ -26,6 +27,7 @@ from soak.history import (
 )
 from soak.outcome import Outcome
 from soak.recovery import Problem, Recovery
+from soak.safeguards import FENCER
 from soak.system import System
 
 
@@ -59,6 +61,23 @@ def system(writes, cluster_setup=STRICT, patroni='', events=()):
 def fails(checker, state, *spans):
     checker(state).check(Period(0, 142, list(spans), None))
     return any(finding.is_failure for finding in state.history.findings)
+
+
+class FencingTests(unittest.TestCase):
+    def fails(self, checker, event, *spans):
+        state = system([write('a', time) for time in range(142)], ASYNCHRONOUS, events=[Event(30, 'a', event)])
+        for node in state.nodes:
+            node.crashes = []
+        return fails(checker, state, *spans)
+
+    def test_slowness_is_no_reason_for_the_fencer_to_kill(self):
+        self.assertTrue(self.fails(Processes, FENCER, span('stall-disk', 1, 60, 'a'), span('kill-agent', 40, 50, 'a')))
+        self.assertFalse(self.fails(Processes, FENCER, span('freeze-agent', 1, 60, 'a')))
+
+    def test_a_leader_that_has_stepped_down_without_the_dcs_must_fail_its_health_check(self):
+        self.assertTrue(self.fails(Availability, READ_ONLY_PRIMARY, span('kill-dcs', 1, 60, 'etcd1')))
+        self.assertFalse(self.fails(Availability, READ_ONLY_PRIMARY, span('kill-dcs', 1, 29, 'etcd1')))
+        self.assertFalse(self.fails(Availability, READ_ONLY_PRIMARY, span('power-loss', 20, 25, 'a')))
 
 
 class ProgressTests(unittest.TestCase):

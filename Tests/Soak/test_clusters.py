@@ -26,6 +26,11 @@ LATE_CLONE = Plan(
     Setup(tuple(map(MemberSetup, ('pg1', 'pg2', 'pg3'))), {'ttl': 20, 'loop_wait': 2, 'retry_timeout': 5}),
     [[Step('power-loss', 46), Step('reinit', delay=27, replica=1), Step('switchover', delay=12, replica=1, seed=1)]],
 )
+PAIR = Setup((MemberSetup('pg1'), MemberSetup('pg2')), {'ttl': 20, 'loop_wait': 2, 'retry_timeout': 5})
+# The write of postgresql.conf must not block the HA loop.
+STALLED_RELOAD = Plan(2, PAIR, [[Step('stall-disk', 32), Step('edit-config', delay=1, seed=1)]])
+# An exiting agent must not keep the leader lock for a server that hangs.
+HUNG_SHUTDOWN = Plan(3, PAIR, [[Step('freeze-postgres', 50), Step('stop-agent', delay=6)]])
 RESTORES = ['--seed', '1', '--rounds', '3']
 
 
@@ -63,5 +68,7 @@ class ClusterTests(unittest.TestCase):
         shutil.rmtree(results)
 
     def test_fixed_faults_do_not_recur(self):
-        LATE_CLONE.save(plan := Path(self.enterContext(tempfile.TemporaryDirectory())) / 'plan.json')
-        self.expect_passes([self.replay(path) for path in [*(PLANS / f'{name}.json' for name in REGRESSIONS), plan]])
+        directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        for plan in (LATE_CLONE, STALLED_RELOAD, HUNG_SHUTDOWN):
+            plan.save(directory / f'{plan.seed}.json')
+        self.expect_passes([self.replay(path) for path in [*(PLANS / f'{name}.json' for name in REGRESSIONS), *directory.iterdir()]])

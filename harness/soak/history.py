@@ -14,6 +14,7 @@ MINIMUM_GAP = 1.0
 # The events and messages that checkers evaluate.
 PROMOTION, BASE_BACKUP, DELTA_RESTORE, REWIND = 'promotion request', 'base backup', 'delta restore', 'rewind'
 MISSING_WAL, EARLY_REPLAY = 'missing WAL', 'early replay'
+READ_ONLY_PRIMARY = 'passed /primary in recovery'
 # The member has been promoted to a timeline ID that another member had already used.
 DUPLICATE_TIMELINE = 'duplicate timeline'
 SEALED_FAILOVER = 'sealed-failover'

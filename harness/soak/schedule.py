@@ -12,6 +12,11 @@ from .cluster_setup import Setup
 PRIMARY, REPLICA, TRIGGER = 'primary', 'replica', 'trigger'
 # The manual offers no automatic recovery if one of these actions overlaps another, because each can remove a copy of the data.
 EXCLUSIVE = {'lose-disk', 'reinit', 'restore', 'upgrade', 'remove-member', 'standby-drill'}
+# The failures of hosts, the network, the DCS and storage, which usually strike a cluster on which nobody is working.
+INCIDENTS = {
+    'kill-node', 'power-loss', 'total-power-loss', 'freeze-node', 'pause-hosts',
+    'isolate-node', 'kill-dcs', 'freeze-dcs', 'stall-disk', 'stall-storage',
+}  # fmt: skip
 
 
 @dataclass(frozen=True)
@@ -40,14 +45,30 @@ Episode = list[Step]
 
 
 def draw_schedule(seed: int, setup: Setup, episodes: int, only: Collection[str] = (), is_portable: bool = False) -> list[Episode]:
-    """Each run uses a random subset of the actions, so that the same combinations recur with different timings."""
+    """Most runs use a random subset of the actions, so that the same combinations recur with different timings."""
     generator = random.Random(f'schedule {seed}')
     possible = [
         action for action in ACTIONS.values() if action.requires(setup) and (action.name in only if only else action.weight)
     ]
     possible = [action for action in possible if action.is_portable or not is_portable]
+    if not only and random.Random(f'incidents {seed}').random() < 1 / 3:
+        return [[_draw_incident(generator, setup)] for _ in range(episodes)]
     subset = [action for action in possible if only or generator.random() < 0.25 + 0.15 * action.weight]
     return [_draw_episode(generator, setup, subset or possible) for _ in range(episodes if possible else 0)]
+
+
+def _draw_incident(generator: random.Random, setup: Setup) -> Step:
+    """An incident occurs alone, because overlapping steps would explain any downtime and any lost asynchronous commit.
+
+    It either ends before the leader lock can expire, or outlasts it.
+    """
+    durations = [(1, setup.earliest_lock_expiry / 2), (setup.ttl, setup.election_time + 15)]
+    return Step(
+        generator.choice(sorted(INCIDENTS)),
+        round(generator.uniform(*generator.choice(durations)), 1),
+        delay=round(generator.uniform(2, 10), 1),
+        seed=generator.randrange(1 << 30),
+    )
 
 
 def _draw_episode(generator: random.Random, setup: Setup, actions: Sequence[Action]) -> Episode:
@@ -79,7 +100,7 @@ def _draw_episode(generator: random.Random, setup: Setup, actions: Sequence[Acti
             continue
         events = generator.choice([0, 0, 1, 2, 3, 5]) if steps else 0
         # Only a fault that outlasts an election shows that the cluster recovers without the failed part.
-        seconds = generator.uniform(*generator.choices([(1, 5), (5, 25), (25, setup.election_time + 15)], [3, 5, 2])[0])
+        seconds = generator.uniform(*generator.choices([(1, 5), (5, 25), (25, setup.election_time + 15)], [3, 4, 3])[0])
         steps.append(
             Step(
                 action.name,

@@ -8,7 +8,7 @@ import threading
 from collections.abc import Callable, Sequence
 
 from .cluster_setup import Setup
-from .history import EARLY_REPLAY, LOCAL_ROWS, ROWS, Event, History, Term, Write
+from .history import EARLY_REPLAY, LOCAL_ROWS, READ_ONLY_PRIMARY, ROWS, Event, History, Term, Write
 from .node import Node
 from .sql import Session
 
@@ -33,6 +33,7 @@ class Workload:
         self.received_at: dict[str, float] = {}
         # The replicas that had no copy of the consumer's slot when they were last observed.
         self._without_slot: set[str] = set()
+        self._last_seen_as_primary: set[Node] = set()
 
     def create_schema(self, primary: Node) -> None:
         tablespace = 'TABLESPACE extra' if self._setup.has_tablespace else ''
@@ -90,6 +91,9 @@ class Workload:
         previous_lsn = None
         while (state := session.query(REPLICA_STATE)[0])[0] == 't':
             self._observe(node, is_primary=False, is_streaming=state[1] == 'streaming')
+            if node in self._last_seen_as_primary and node.request('primary', timeout=1)[0] == 200:
+                self._history.messages.append(Event(self._history.now, node.name, READ_ONLY_PRIMARY))
+            self._last_seen_as_primary.discard(node)
             if state[2] != previous_lsn:
                 self.received_at[node.name], previous_lsn = self._history.now, state[2]
             (self._without_slot.add if state[3] == '0' else self._without_slot.discard)(node.name)
@@ -103,6 +107,7 @@ class Workload:
         if self._setup.has_consumer and node.name in self._without_slot:
             self._without_slot.remove(node.name)
             self._history.record_event(node.name, 'promoted without the slot')
+        self._last_seen_as_primary.add(node)
         while not self._stopping.is_set():
             self._observe(node, is_primary=True, is_streaming=False)
             self._history.writes.append(self.insert(node, session, LOCAL_ROWS))

@@ -1,6 +1,7 @@
 """An operator's commands, each with the check of its effect."""
 
 import contextlib
+import math
 import re
 import shutil
 import signal
@@ -10,7 +11,7 @@ from collections.abc import Iterator
 from lab.wait import poll
 
 from ..cluster import SCOPE
-from ..node import POSTGRES
+from ..node import POSTGRES, Node
 from .registry import ACTIONS, FAULT, OPERATOR, SLOWNESS, Context, Skipped, action
 
 # A stop waits for the faults of its episode.
@@ -42,8 +43,18 @@ def switchover(context: Context) -> None:
         if 'nofailover' not in node.tags and (listed is None or node.name in listed)
     ]
     # A bulk write can exceed maximum_lag_on_failover.
-    if not _change_leader(context, 'switchover', *candidate) and eligible and not context.episode_includes('bulk-write'):
-        context.expect_success(False, leader, *eligible)
+    if _change_leader(context, 'switchover', *candidate) or not eligible or context.episode_includes('bulk-write'):
+        return
+    # A switchover must not stop the primary for a replica whose replay is blocked.
+    has_stopped = context.history.has_event(leader.name, 'shutdown request', context.span.start)
+    context.expect_success(not has_stopped and all(_was_replay_blocked(context, node) for node in eligible), leader, *eligible)
+
+
+def _was_replay_blocked(context: Context, node: Node) -> bool:
+    """Whether a query of the harness has held its lock for the last retry_timeout, apart from the command's own latency."""
+    start, end = context.history.now - context.cluster.setup.settings.get('retry_timeout', 10), context.history.now - 2
+    queries = [span for span in context.other_spans if span.action == 'long-query' and span.has_run and span.affects(node.name)]
+    return all(any(span.start < moment < (span.end or math.inf) for span in queries) for moment in (start, end))
 
 
 @action(OPERATOR, weight=0.7)

@@ -115,13 +115,13 @@ def _dcs_hosts(context: Context) -> list[Host]:
     return chosen
 
 
-@action(FAULT)
+@action(FAULT, weight=2.5)
 def kill_dcs(context: Context) -> None:
     with context.cluster.dcs_down(_dcs_hosts(context)):
         context.wait()
 
 
-@action(FAULT)
+@action(FAULT, weight=2)
 def freeze_dcs(context: Context) -> None:
     """Freeze etcd members or the API server, or isolate them while they keep running."""
     is_frozen = context.random.random() < 0.5

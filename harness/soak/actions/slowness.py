@@ -38,7 +38,7 @@ def stall_disk(context: Context) -> None:
         context.wait()
 
 
-@action(SLOWNESS, weight=1.5)
+@action(SLOWNESS, weight=3)
 def stall_storage(context: Context) -> None:
     """The storage that all members share stalls. The replicas notice it first."""
     with contextlib.ExitStack() as stack:

@@ -3,14 +3,15 @@
 from itertools import pairwise
 
 from ..cluster_setup import MemberSetup
-from ..history import DIVERGED, PROMOTION, SEALED_FAILOVER
+from ..history import DIVERGED, PROMOTION, READ_ONLY_PRIMARY, SEALED_FAILOVER
 from ..node import Node
-from ..tolerance import NODE_FAILURES, PLANNED, PLANNED_DOWNTIME, Outage, is_harmless
+from ..tolerance import DCS_FAULTS, NODE_FAILURES, PLANNED, PLANNED_DOWNTIME, Outage, is_harmless
 from .base import Checker, Period
 
 
 class Availability(Checker):
     def check(self, period: Period) -> None:
+        self._check_demoted_primaries(period)
         for start, end in self.history.gaps(period.start, period.end, min(PLANNED_DOWNTIME, self.setup.earliest_lock_expiry)):
             self._check_sealed_failover(period, start, end)
             # The recovery has already judged an outage that needed an operator.
@@ -31,6 +32,14 @@ class Availability(Checker):
             return [leader]
         candidates = [node for node in self.cluster.nodes if node is not leader and 'nofailover' not in node.tags]
         return [] if any(node.is_tested for node in candidates) else candidates
+
+    def _check_demoted_primaries(self, period: Period) -> None:
+        """A leader passes /primary while it recovers from a crash, but not after it has stepped down for lack of the DCS."""
+        for event in self.history.events_between(period.start, period.end, READ_ONLY_PRIMARY):
+            causes = [span for span in period.spans if span.start < event.time and not is_harmless(span)]
+            if causes and all(span.action in DCS_FAULTS | {'isolate-node'} and event.time < span.end for span in causes):
+                detail = f'{event.member} passed /primary after it had restarted as a replica'
+                self.system.report('read-only-primary', detail, self.system.node(event.member), time=event.time)
 
     def _check_sealed_failover(self, period: Period, start: float, end: float) -> None:
         """A sealed failover takes place before the leader lock can expire."""

@@ -1,4 +1,4 @@
-"""Agents must not crash or leak resources."""
+"""Agents must not crash, hang or leak resources."""
 
 from pathlib import Path
 
@@ -6,13 +6,24 @@ from lab.processes import command_line, stat_fields
 from lab.wait import poll
 
 from ..node import Node
+from ..safeguards import FENCER
+from ..tolerance import DCS_FAULTS, NODE_FAILURES
 from .base import Checker, Period
 
 MAXIMUM_CONNECTIONS, MAXIMUM_RSS_MEGABYTES = 6, 250
+# Only these actions can keep an agent from renewing the leader lock, or from stopping its primary in time.
+LEASE_FAULTS = DCS_FAULTS | NODE_FAILURES | {
+    'kill-agent', 'kill-copy', 'stop-agent', 'freeze-agent', 'unfence', 'drill', 'slow-link',
+    'partition', 'partition-from-dcs', 'partition-from-members',
+}  # fmt: skip
 
 
 class Processes(Checker):
     def check(self, period: Period) -> None:
+        for kill in self.history.events_between(period.start, period.end, FENCER):
+            if not any(span.action in LEASE_FAULTS and span.start < kill.time for span in period.spans):
+                detail = f'the fencer killed PostgreSQL on {kill.member}, although the agent and the DCS were available'
+                self.system.report('needless-fencing', detail, self.system.node(kill.member), time=kill.time)
         for node in self.system.nodes:
             while node.crashes:
                 self.system.report('agent-exit', f'the agent of {node.name} exited with status {node.crashes.pop()}', node)
