@@ -86,11 +86,15 @@ enum StandbyLeaderRules {
             Rule(
                 "streams",
                 """
-                If the standby leader is streaming from the remote primary, it cannot have diverged, and no action \
-                is needed.
+                If the standby leader is streaming from the remote primary and is not ahead of that stream, it cannot \
+                have diverged, and no action is needed.
                 """
             ) { situation in
-                situation.runningServer?.isStreaming == true ? .endCycle(steadyStateReason(situation)) : nil
+                // A diverged server streams its last segment up to the fork again and again.
+                guard let standby = situation.runningServer?.standby, standby.isStreaming,
+                    standby.replayed <= standby.latestUpstreamLSN ?? standby.replayed
+                else { return nil }
+                return .endCycle(steadyStateReason(situation))
             },
         ]
             + RejoinLeaderRules.rulesForStandbyLeader + [

@@ -107,6 +107,14 @@ extension RuleState {
             "the standby leader streams from the remote", .standbyLeader, memory: leads,
             fires: "standby-leader/streams", then: .settles(.standbyLeading)),
         Row(
+            "a stream that ends before the replayed LSN does not rule out divergence",
+            Observation.standbyLeader.with {
+                let progress = StandbyProgress(
+                    received: LSN(90), replayed: LSN(100), replicationState: "streaming", latestUpstreamLSN: LSN(90))
+                $0.server = .running(
+                    RunningServer(recovery: .standby(progress), timeline: Timeline(1), version: 150_018))
+            }, memory: leads, fires: "standby-leader/compare", then: .begins(.checkDivergence(from: .remote))),
+        Row(
             "the standby leader empties the /sync key of a drill",
             .standbyLeader.cluster { $0.sync = SyncState(leader: "alpha", standbys: ["beta"]) }, memory: leads,
             fires: "standby-leader/former-role", doing: [.resetKeysOfFormerRole(FormerRoleKeys(sync: true))],
