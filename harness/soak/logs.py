@@ -21,7 +21,7 @@ from .history import (
     History,
 )
 from .node import Node
-from .safeguards import SAFEGUARDS
+from .safeguards import FENCER, SAFEGUARDS
 
 # PostgreSQL or a wrapper script writes these lines, so they are evidence that does not depend on the agent.
 EVENTS = {
@@ -59,6 +59,7 @@ class LogFollower(threading.Thread):
         self._nodes, self._history, self._stopping = nodes, history, threading.Event()
         self.longest_delay = 0.0
         self._timeline_creators: dict[str, Node] = {}
+        self._killed_by_agent: set[Node] = set()
 
     def run(self) -> None:
         with contextlib.ExitStack() as stack:
@@ -76,9 +77,14 @@ class LogFollower(threading.Thread):
         name = next((name for name, pattern in EVENTS.items() if pattern.search(line)), None)
         if name and (node.has_clients or name != PROMOTION):
             self._history.record_event(node.name, name)
-        self._history.messages.extend(
-            [Event(self._history.now, node.name, name) for name, pattern in MESSAGES.items() if pattern.search(line)]
-        )
+        if 'ERROR: killing PostgreSQL' in line:
+            self._killed_by_agent.add(node)
+        elif name == 'server start':
+            self._killed_by_agent.discard(node)
+        for message, pattern in MESSAGES.items():
+            # The fencer also reports processes that the agent has already killed, but that are blocked on storage.
+            if pattern.search(line) and not (message == FENCER and node in self._killed_by_agent):
+                self._history.messages.append(Event(self._history.now, node.name, message))
         if found := re.search(r'selected new timeline ID: (\d+)', line):
             creator, self._timeline_creators[found[1]] = self._timeline_creators.get(found[1], node), node
             if creator is not node:
