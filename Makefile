@@ -14,7 +14,7 @@ STATIC = -c release --static-swift-stdlib --scratch-path .build-release -Xcc '-f
 
 include Tests/tiers.mk
 
-.PHONY: test-all test-extended test-servers help charts image build build-tests release release-check package dist dist-arm64 test-dist test-package test-machines test test-lab test-soak test-restores soak soak-compare unit tidy only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate simulate-regressions simulate-modes unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
+.PHONY: test-all test-extended test-servers help charts image build build-tests release release-check package dist dist-arm64 test-dist test-package test-machines test test-lab test-soak test-restores soak soak-compare soak-sanitized unit tidy only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate simulate-regressions simulate-modes unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-22s%s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -122,6 +122,10 @@ soak-compare: install-dependencies release ## the same soak plans on dist/ and o
 	scripts/soak compare --build dist --patroni $(PATRONI_TEST_VENV)/bin $(SOAK) \
 	    --newest-postgres "$$(scripts/install-postgres 18 $${FOLDER:-/var/tmp/postgres-versions}/18)"
 
+soak-sanitized: install-dependencies ## the soak test on a build with ThreadSanitizer; fails on a data race (root; SOAK='--hours 1')
+	scripts/build-sanitized
+	scripts/soak run --build .build-sanitized/bin $(SOAK)
+
 SIMULATOR = .build/debug/patroni-simulator
 BUDGET ?= 150s
 HISTORIES ?= 20000
@@ -227,4 +231,4 @@ docs: build-tests ## regenerate the pages about settings, rules and conformance
 	scripts/conformance-table
 
 clean: ## remove the build products
-	rm -rf .build .build-unit .build-lint .build-sysroot .build-release .build-arm64 .build-coverage dist
+	rm -rf .build .build-unit .build-lint .build-sysroot .build-release .build-arm64 .build-coverage .build-sanitized dist

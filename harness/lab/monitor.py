@@ -13,8 +13,8 @@ from .psql import Psql
 from .wait import poll
 from .writer import Writer
 
-SUSPICIOUS = re.compile(r'please report|Fatal error|Crashed|Illegal instruction|precondition|stack dump|too many steps',
-                        re.IGNORECASE)
+SUSPICIOUS = re.compile(r'please report|Fatal error|Crashed|Illegal instruction|precondition|stack dump|too many steps'
+                        r'|(WARNING|ERROR|FATAL): ThreadSanitizer', re.IGNORECASE)
 # Polling can make two servers appear writable for this many seconds during a correct switchover.
 OVERLAP_TOLERANCE = 0.7
 

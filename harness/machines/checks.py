@@ -21,7 +21,9 @@ def refuses(machine, command, words):
 
 
 def invitation(output):
-    return re.search(r'patroni join \S+ --token K1\S+', output).group()
+    found = re.search(r'patroni join \S+ --token K1\S+', output)
+    expect(found, f'the command printed no join token: {output}')
+    return found.group()
 
 
 def sql(machine, statement):
