@@ -116,11 +116,13 @@ final class StalledShutdownMonitor {
     }
 
     /// A server that has ended its sessions is making progress, even if it does not respond.
-    private func isServerHung() async -> Bool {
+    private func isServerHung(isolation: isolated any Actor = #isolation) async -> Bool {
         guard isServerUnresponsive, await monitor.isStorageWritable(by: now + Self.interval),
-            await monitor.checkLiveness(by: now + Timeouts.query) == .noSignOfLife
+            await monitor.checkLiveness(by: now + Timeouts.query) == .noSignOfLife, await !postmaster.isFenced()
         else { return false }
-        return await !postmaster.isFenced()
+        // A stall of shared storage might have ended since the last query.
+        await postgresObserver.refresh()
+        return isServerUnresponsive
     }
 
     private var hasStorageStalled: Bool { storageWorkedAt.map { now - $0 >= settings.ttl } ?? false }
