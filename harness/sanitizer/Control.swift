@@ -19,7 +19,16 @@ actor Owner {
 
     func race() async { await counter.incrementOffActor() }
 
-    nonisolated func contend() { for _ in 0..<100_000 { locked.withLock { $0[0] += 1 } } }
+    /// The array changes in place only after every task has released its copy.
+    nonisolated func contend() {
+        for _ in 0..<100_000 {
+            let copy = locked.withLock {
+                $0[0] += 1
+                return $0
+            }
+            precondition(copy[0] > 0)
+        }
+    }
 }
 
 let owner = Owner()
