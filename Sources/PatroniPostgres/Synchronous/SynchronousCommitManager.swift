@@ -56,6 +56,8 @@ final class SynchronousCommitManager {
         if let lastAppliedNames, lastAppliedNames == (names, writer.revision) { return }
         guard let postmaster = tracker.runningPostmaster else { return }
         lastAppliedNames = nil
+        // The write can take effect even if it times out.
+        if !names.requiresStandby { commitWaitVerifiedPID = nil }
         try await writeSettings(by: deadline)
         let isChanged = exchange(&hasUnconfirmedChange, with: false)
         let revision = writer.revision
@@ -66,9 +68,7 @@ final class SynchronousCommitManager {
             if instance.memberRole == .primary { await scripts.didReload(as: .primary) }
             await verifier.waitForReload(names: value, by: deadline)
         }
-        if !names.requiresStandby {
-            commitWaitVerifiedPID = nil
-        } else if commitWaitVerifiedPID != postmaster.pid {
+        if names.requiresStandby, commitWaitVerifiedPID != postmaster.pid {
             try await verifier.verifyCommitsWait(by: deadline)
             commitWaitVerifiedPID = postmaster.pid
         }
