@@ -65,8 +65,10 @@ final class ClusterObserver {
     }
 
     /// A primary that is demoted in a DCS outage restarts read-only in the next cycle, which a read must not delay.
+    /// Its health checks pass only after another cycle. A long start gets normal reads, because the DCS might be slow.
     private func nextReadDeadline() -> Moment {
-        let isRestartDue = ruleState.role == .demoted && jobs.isIdle && ruleState.current.startFailure == nil
+        let needsDCS = jobs.current.map { lease.isValid || now - $0.since >= settings.retryTimeout } ?? false
+        let isRestartDue = ruleState.role == .demoted && !needsDCS && ruleState.current.startFailure == nil
         let isUrgent = cluster.current == nil && (jobs.isDemoting || isRestartDue)
         return isUrgent ? min(now + .milliseconds(500), lease.dcsRequestDeadline()) : lease.dcsRequestDeadline()
     }
