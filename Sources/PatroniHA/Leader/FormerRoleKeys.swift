@@ -26,9 +26,14 @@ extension FormerRoleKeys {
         guard let cluster = situation.cluster else { return nil }
         self.init(sync: !cluster.sync.isEmpty)
         if let own = situation.timeline {
+            let rows = cluster.history?.rows ?? []
+            // A member that is still on one of this cluster's own timelines has missed a promotion, and was not rewound.
+            let hasMissedPromotion =
+                situation.runningServer?.isStreaming != true
+                && zip(rows, rows.dropFirst()).contains { $0.newLeader != nil && $1.timeline == own }
             history =
-                cluster.history?.rows.isEmpty == false
-                && (own < cluster.timeline ?? own || situation.hasConflictingTimeline)
+                !rows.isEmpty
+                && (own < cluster.timeline ?? own && !hasMissedPromotion || situation.hasConflictingTimeline)
             if situation.runningServer?.isStreaming == true, cluster.currentRestore?.hasReplaced(own) == true {
                 restoresAfter = own
             }

@@ -194,6 +194,8 @@ enum RegressionSeeds {
         SimulationID(seed: 126, mode: .outages),
         // The same, if `/failsafe` listed only the rebuilt leader.
         SimulationID(seed: 926, mode: .outages),
+        // A standby leader that had missed the last promotion before the cluster's demotion reset `/history`.
+        SimulationID(seed: 2_659_901_239_515, mode: .mixed),
     ]
 
     /// Seeds that still violate an invariant because their bug is not fixed. The simulator prints these violations but
