@@ -91,14 +91,8 @@ enum UnresponsiveServerRules {
     /// Returns the decision to kill the unresponsive primary, unless one more liveness check finds it alive. That check
     /// runs after the slow queries of the other members, so that its result is current when the primary is killed.
     private static func killUnlessAlive(within timeout: Duration, _ situation: Situation) -> Decision? {
-        let lastSignOfLife: Moment?
-        switch situation.facts.ownPrimaryLiveness {
-        case nil: return .fetch(.ownPrimaryLiveness)
-        case .noSignOfLife: lastSignOfLife = nil
-        case .seen(_, let at): lastSignOfLife = at
-        case .respondedWithoutStorage(_, let at): lastSignOfLife = at
-        }
-        return situation.hasElapsed(lessThan: timeout, since: lastSignOfLife)
+        guard let liveness = situation.facts.ownPrimaryLiveness else { return .fetch(.ownPrimaryLiveness) }
+        return liveness.showsActivity(within: timeout, at: situation.observation.now)
             ? nil : .act(.startJob(.demote(.immediate)), because: .stoppedUnresponsivePrimary)
     }
 
@@ -127,6 +121,17 @@ enum UnresponsiveServerRules {
         return stalled.isEmpty
             ? ""
             : "; PostgreSQL is left running because the storage of \(stalled.joined(separator: ", ")) has also stalled"
+    }
+}
+
+extension PrimaryLiveness {
+    /// Whether the last sign of life is more recent than `timeout`.
+    package func showsActivity(within timeout: Duration, at now: Moment) -> Bool {
+        switch self {
+        case .noSignOfLife: false
+        case .seen(_, let at): now - at < timeout
+        case .respondedWithoutStorage(_, let at): at.map { now - $0 < timeout } ?? false
+        }
     }
 }
 

@@ -118,7 +118,8 @@ final class StalledShutdownMonitor {
     /// A server that has ended its sessions is making progress, even if it does not respond.
     private func isServerHung(isolation: isolated any Actor = #isolation) async -> Bool {
         guard isServerUnresponsive, await monitor.isStorageWritable(by: now + Self.interval),
-            await monitor.checkLiveness(by: now + Timeouts.query) == .noSignOfLife, await !postmaster.isFenced()
+            await !monitor.checkLiveness(by: now + Timeouts.query).showsActivity(
+                within: settings.silentPrimaryTimeout, at: now), await !postmaster.isFenced()
         else { return false }
         // A stall of shared storage might have ended since the last query.
         await postgresObserver.refresh()
