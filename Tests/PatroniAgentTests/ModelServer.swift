@@ -310,6 +310,8 @@ actor ModelServer: AllServerCapabilities {
     func divergence(from remote: StandbyClusterSource) async -> Divergence { .none }
     func isArchiving(by deadline: Moment) async -> Bool { troubles.archives }
     func canArchiveSkippedTimelines(by deadline: Moment) async -> Bool { troubles.archives }
+    func isArchiveResponsive(by deadline: Moment) async -> Bool { true }
+    func switchWALSegment(by deadline: Moment) async {}
     func archiveShutdownSegment(by deadline: Moment) async throws(JobFailure) { did.append("archive") }
     func shutdownCheckpoint(by deadline: Moment) async -> ShutdownCheckpoint? {
         control == .shutDown ? checkpoint : nil

@@ -125,7 +125,9 @@ class Setup:
     def allows_sealed_failover(self) -> bool:
         setting = self.settings.get('sealed_failover', True)
         has_patroni = any(member.program == PATRONI for member in self.members)
-        return not has_patroni and (setting == 'always' or (bool(setting) and self.is_synchronous))
+        # The promotion would outlast the leader lock.
+        has_slow_archive = self.slowness.archive_call >= self.ttl / 10
+        return not has_patroni and not has_slow_archive and (setting == 'always' or (bool(setting) and self.is_synchronous))
 
     @property
     def ttl(self) -> int:

@@ -1,6 +1,7 @@
 // The preconditions for sealed failover.
 
 import PatroniClusterModel
+import PatroniSupport
 
 /// A reason why sealed failover is not possible, as returned by ``Cluster/sealedFailoverObstacle(_:)``.
 package enum SealedFailoverObstacle: Sendable, Hashable, CustomStringConvertible {
@@ -54,6 +55,12 @@ package enum SealedFailoverObstacle: Sendable, Hashable, CustomStringConvertible
             """
         }
     }
+}
+
+extension ClusterSettings {
+    /// How long one call of `restore_command` can take if a failover is to complete before the leader lock expires.
+    /// PostgreSQL calls it about six times in a promotion, and the replicas call it before they follow the new primary.
+    package var archiveProbeTimeout: Duration { ttl / 10 }
 }
 
 extension Cluster {

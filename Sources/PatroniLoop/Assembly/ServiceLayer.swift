@@ -39,7 +39,7 @@ struct ServiceLayer {
             stateFiles: stateFiles, wakeUp: state.wakeUp, time: ports.time, log: ports.logger)
         handover = HandoverMonitor(
             config: state.config, postgres: state.postgres, peers: ports.peers,
-            postmaster: ports.server.postmaster, time: ports.time)
+            postmaster: ports.server.postmaster, archiver: ports.server.archiver, time: ports.time)
         factFetcher = FactFetcher(
             config: state.config, cluster: state.cluster, leaderMonitor: status.leaderMonitor,
             failsafeService: leadership.failsafeService, peers: ports.peers, monitor: ports.server.monitor,

@@ -23,7 +23,7 @@ struct StatusLayer {
     init(ports: AgentPorts, state: StateLayer) {
         leaderMonitor = LeaderMonitor(
             config: state.config, cluster: state.cluster, wakeUp: state.wakeUp, monitor: ports.server.monitor,
-            time: ports.time)
+            archiver: ports.server.archiver, time: ports.time, log: ports.logger)
         sealKeeper = SealKeeper(
             config: state.config, cluster: state.cluster, postgres: state.postgres, leaderMonitor: leaderMonitor,
             takeoverLists: state.takeoverLists, replication: ports.server.replication, host: ports.host,

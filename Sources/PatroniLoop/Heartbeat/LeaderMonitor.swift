@@ -1,5 +1,6 @@
 // A standby's failure detector for the leader.
 
+import Logging
 import PatroniClusterModel
 import PatroniHA
 import PatroniPlatform
@@ -12,22 +13,28 @@ final class LeaderMonitor {
     /// The leader that was unresponsive at the last check, or nil. A change of this value starts an HA cycle.
     private var lastReportedUnresponsiveLeader: MemberName?
     private var isProbingLeaderPostgres = false
+    /// Whether the archive has responded in time since the last heartbeat, or nil if it has not been probed.
+    private var isArchiveResponsive: Bool?
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
     private let wakeUp: WakeUpSignal
     private let monitor: any ServerMonitoring
+    private let archiver: any WALArchiving
     private let time: any TimeSource
+    private let log: Logger
 
     init(
         config: ActiveConfiguration, cluster: ClusterCache, wakeUp: WakeUpSignal, monitor: any ServerMonitoring,
-        time: any TimeSource
+        archiver: any WALArchiving, time: any TimeSource, log: Logger
     ) {
         self.config = config
         self.cluster = cluster
         self.wakeUp = wakeUp
         self.monitor = monitor
+        self.archiver = archiver
         self.time = time
+        self.log = log
     }
 
     private var settings: ClusterSettings { config.settings }
@@ -46,6 +53,7 @@ final class LeaderMonitor {
 
     func recordHeartbeat(from leader: MemberName, version: KeyVersion?) {
         detector.recordHeartbeat(from: leader, takeoverListVersion: version, at: now, settings)
+        isArchiveResponsive = nil
         wakeLoopIfResponsivenessChanged()
     }
 
@@ -68,12 +76,35 @@ final class LeaderMonitor {
         isProbingLeaderPostgres = true
         Task {
             _ = isolation
-            let isAlive = await monitor.isServerRunning(
-                onLeader: member, by: now + Heartbeat.noTakeoverPromiseDuration / 2)
+            let (deadline, archiveDeadline) = (
+                now + Heartbeat.noTakeoverPromiseDuration / 2, now + settings.archiveProbeTimeout
+            )
+            let archiveProbe = Task { [archiver, isArchiveResponsive] in
+                isArchiveResponsive == true ? true : await archiver.isArchiveResponsive(by: archiveDeadline)
+            }
+            if await monitor.isServerRunning(onLeader: member, by: deadline) {
+                archiveProbe.cancel()
+                detector.recordProbe(isServerAlive: true, at: now)
+            } else {
+                recordArchiveProbe(isResponsive: await archiveProbe.value, leader: lastHeartbeatSender)
+            }
             isProbingLeaderPostgres = false
-            detector.recordProbe(isServerAlive: isAlive, at: now)
             wakeLoopIfResponsivenessChanged()
         }
+    }
+
+    /// With a slow archive, a promotion would outlast the leader lock. The leader then gets that time to return.
+    private func recordArchiveProbe(isResponsive: Bool, leader: MemberName) {
+        if isResponsive {
+            detector.recordProbe(isServerAlive: false, at: now)
+        } else if isArchiveResponsive == nil {
+            log.warning(
+                """
+                leader "\(leader)" is not responding, but sealed failover is not used: restore_command takes longer than \
+                a tenth of ttl, and would delay the promotion until after the leader lock has expired
+                """)
+        }
+        isArchiveResponsive = isResponsive
     }
 
     private func wakeLoopIfResponsivenessChanged() {

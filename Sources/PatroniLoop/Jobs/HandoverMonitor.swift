@@ -7,20 +7,25 @@ import PatroniPorts
 import PatroniSupport
 
 final class HandoverMonitor {
+    /// The time for the primary to archive a segment, and for a candidate to restore it. Clients can write in the meantime.
+    private static let archiveTimeout = Duration.seconds(75)
+
     private let config: ActiveConfiguration
     private let postgres: PostgresStateCache
     private let peers: any PeerClient
     private let postmaster: any PostmasterControl
+    private let archiver: any WALArchiving
     private let time: any TimeSource
 
     init(
         config: ActiveConfiguration, postgres: PostgresStateCache, peers: any PeerClient,
-        postmaster: any PostmasterControl, time: any TimeSource
+        postmaster: any PostmasterControl, archiver: any WALArchiving, time: any TimeSource
     ) {
         self.config = config
         self.postgres = postgres
         self.peers = peers
         self.postmaster = postmaster
+        self.archiver = archiver
         self.time = time
     }
 
@@ -30,24 +35,23 @@ final class HandoverMonitor {
     /// the reason for giving up if no candidate receives and replays WAL for `retry_timeout`. Returns nil early if the
     /// task is cancelled or the switchover is no longer requested.
     ///
-    /// A candidate that reads the archive gets the current segment only during the shutdown. It need not reach `target`,
-    /// but streaming candidates take precedence.
+    /// A candidate that reads the archive gets `target` through it. That shows that it can get the last segment too.
     func waitForCandidate(in cluster: Cluster, toReach target: LSN, while isRequested: () -> Bool) async
         -> CancelledSwitchover?
     {
         var candidates = HandoverCandidates(leader: config.memberName, cluster: cluster, settings: config.settings)
         candidates.requiresReplay = true
+        if !candidates.archiveReaders.isEmpty {
+            await archiver.switchWALSegment(by: now + config.settings.retryTimeout)
+        }
         while isRequested(), !Task.isCancelled {
             if postgres.status == .stopped { return .init(reason: "PostgreSQL has stopped on the leader", at: now) }
             let statuses = await peers.status(of: candidates.members, by: now + .seconds(2))
             if candidates.first(among: statuses, where: { $0 >= target }) != nil { break }
             candidates.record(statuses, at: now)
-            let timeout = config.settings.retryTimeout
-            if candidates.areStalled(candidates.streamingMembers, for: timeout, at: now) {
-                let archiveReaders = statuses.filter { candidates.archiveReaders.contains($0.name) }
-                if candidates.first(among: archiveReaders, where: { _ in true }) != nil { break }
-            }
-            if candidates.areStalled(candidates.members.map(\.name), for: timeout, at: now) {
+            if candidates.areStalled(candidates.streamingMembers, for: config.settings.retryTimeout, at: now),
+                candidates.areStalled(candidates.archiveReaders, for: Self.archiveTimeout, at: now)
+            {
                 return .init(
                     reason: candidates.shortfall(upTo: target), mightLoseCommits: !candidates.areAllBlocked, at: now)
             }

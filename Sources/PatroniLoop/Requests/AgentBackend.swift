@@ -134,11 +134,20 @@ package struct AgentBackend: APIBackend {
     }
     package func run(_ probe: MemberProbe) async -> MemberProbe.Result {
         switch probe {
-        case .storage:
-            .init(isStorageWritable: await ports.server.monitor.isStorageWritable(by: ports.time.now + .seconds(1)))
+        case .storage: .init(isStorageWritable: await probeStorage())
         case .agent: .init(agentID: ports.instance.id)
         case .agentAtAddress(let name): .init(agentID: await agent.identifyAgent(atAddressOf: name))
         }
     }
+
+    /// Returns nil if the storage works but the archive is slow. This member is then no better than a stalled primary, but
+    /// is still a successor for one that has hung. The requester waits for two seconds.
+    private func probeStorage() async -> Bool? {
+        let (server, now) = (ports.server, ports.time.now)
+        async let isArchiveResponsive = server.archiver.isArchiveResponsive(by: now + .milliseconds(1500))
+        guard await server.monitor.isStorageWritable(by: now + .seconds(1)) else { return false }
+        return await isArchiveResponsive ? true : nil
+    }
+
     package func reachableLeader() async -> MemberName? { await agent.responsiveLeader }
 }

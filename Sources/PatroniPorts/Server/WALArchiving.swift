@@ -2,13 +2,17 @@
 
 import PatroniSupport
 
-/// Completes the WAL archive when a cluster changes between primary and standby cluster.
+/// The WAL archive, as far as a change of the leader or of the cluster's role depends on it.
 package protocol WALArchiving: Sendable {
     /// Returns whether `archive_mode` is enabled and `archive_command` is set.
     func isArchiving(by deadline: Moment) async -> Bool
     /// Returns whether the WAL archive is known to receive the history files of skipped timeline IDs. That requires an
     /// `archive_command` that stores files, and no client such as `pg_receivewal`.
     func canArchiveSkippedTimelines(by deadline: Moment) async -> Bool
+    /// Returns whether `restore_command` reports a missing file by the deadline. The result is true if there is no such command.
+    func isArchiveResponsive(by deadline: Moment) async -> Bool
+    /// Makes the primary complete its current WAL segment, so that the segment is archived.
+    func switchWALSegment(by deadline: Moment) async
     /// Archives the partial WAL segment that contains the shutdown checkpoint (HA-407).
     func archiveShutdownSegment(by deadline: Moment) async throws(JobFailure)
 }

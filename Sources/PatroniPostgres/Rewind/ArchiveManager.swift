@@ -6,6 +6,7 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 
 @PostgresActor
 final class ArchiveManager {
@@ -72,6 +73,27 @@ final class ArchiveManager {
         }
         // A command that uses neither the path nor the name of the file, such as `/bin/true`, cannot store it.
         return command.contains("%p") || command.contains("%f")
+    }
+
+    func isArchiveResponsive(by deadline: Moment) async -> Bool {
+        guard let version = instance.version else { return true }
+        let server = instance.server(version: version)
+        guard let command = ServerParameters.recoveryConfiguration(server)["restore_command"], !command.isEmpty else {
+            return true
+        }
+        // The first timeline has no history file, so the command copies nothing.
+        let line = ArchiveCommand.expand(command, path: AgentFile.archivedHistory.rawValue, file: "00000001.history")
+        _ = try? await instance.binaries.run(
+            "/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "restore", server.files.dataDirectory.string, line],
+            by: deadline)
+        return time.now < deadline
+    }
+
+    func switchWALSegment(by deadline: Moment) async {
+        let login = connections.settings.localConnection(.patroni)
+        do throws(SQLError) {
+            _ = try await SQLConnection.queryOnce(login, "SELECT pg_catalog.pg_switch_wal()", by: deadline, time: time)
+        } catch { log.warning("could not switch to a new WAL segment: \(error)") }
     }
 
     func archiveShutdownSegment(by deadline: Moment) async throws(JobFailure) {

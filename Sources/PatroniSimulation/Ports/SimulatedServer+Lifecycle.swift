@@ -34,6 +34,12 @@ extension SimulatedServer {
         try await launch(role, timeout: timeout)
     }
 
+    /// A promotion calls `restore_command` about six times.
+    func isArchiveResponsive(by deadline: Moment) async -> Bool {
+        if world.archiveDelay > .zero { await time.sleep(until: min(deadline, time.now + world.archiveDelay / 6)) }
+        return time.now < deadline
+    }
+
     private func launch(_ role: ServerRole, timeout: Duration) async throws(JobFailure) {
         let isCrashed = world.postgresServers[id].files?.state.isUnclean ?? false
         let slowRecovery = isCrashed ? world.members[member].crashRecoveryDuration : nil

@@ -11,6 +11,7 @@ extension SimulatedServer {
     func probeWrite(_ kind: WriteProbeKind, by deadline: Moment) async -> WriteReport? { nil }
     func isArchiving(by deadline: Moment) async -> Bool { false }
     func canArchiveSkippedTimelines(by deadline: Moment) async -> Bool { true }
+    func switchWALSegment(by deadline: Moment) async {}
     func archiveShutdownSegment(by deadline: Moment) async throws(JobFailure) {}
     func checkLiveness(by deadline: Moment) async -> PrimaryLiveness { .noSignOfLife }
     func parameter(_ name: String, by deadline: Moment) async -> ParameterReading? { nil }

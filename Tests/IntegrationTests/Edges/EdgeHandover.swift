@@ -80,7 +80,9 @@ extension IntegrationTests {
             }
         }
 
-        @Test func `a switchover to a nostream replica keeps the commits that were not yet archived`() async throws {
+        /// The second member is tagged `nostream`. `restore_command` fails while the file `broken` exists in the archive.
+        private func withArchiveReader(_ body: (TestCluster, TestMember, TestMember) async throws -> Void) async throws
+        {
             let ours = try await Lab.shared.value.ours
             let cluster = try await TestCluster.prepare(.etcd3, members: [ours, ours])
             let (primary, replica, archive) = (cluster.members[0], cluster.members[1], "\(cluster.folder)/archive")
@@ -88,7 +90,8 @@ extension IntegrationTests {
             var options = ClusterOptions()
             options.dynamic = ["ttl: 20", "loop_wait: 2", "retry_timeout: 3", "maximum_lag_on_failover: 100000000"]
             options.dynamicPostgres = [
-                "use_pg_rewind: true", "recovery_conf: {restore_command: 'cp \(archive)/%f %p'}",
+                "use_pg_rewind: true",
+                "recovery_conf: {restore_command: 'test ! -e \(archive)/broken && cp \(archive)/%f %p'}",
                 "parameters: {archive_mode: 'on', archive_command: 'cp %p \(archive)/.%f && mv \(archive)/.%f \(archive)/%f'}",
             ]
             try await cluster.writeFiles(of: primary, options)
@@ -101,13 +104,31 @@ extension IntegrationTests {
                 try await eventually("the replica reads the archive", within: .seconds(90)) {
                     try await cluster.view().contains { $0.state == "in archive recovery" }
                 }
-                try await primary.sql("CREATE TABLE t AS SELECT generate_series(1, 1000)")
+                try await body(cluster, primary, replica)
+            }
+            try await Janitor.release(cluster.folder)
+        }
 
+        @Test func `a switchover to a nostream replica keeps the commits that were not yet archived`() async throws {
+            try await withArchiveReader { cluster, primary, replica in
+                try await primary.sql("CREATE TABLE t AS SELECT generate_series(1, 1000)")
                 try await switchOver(from: primary, to: replica)
                 #expect(try await cluster.waitForLeader(otherThan: primary).sql("SELECT count(*) FROM t") == "1000")
                 try await cluster.waitForStreaming(primary)
             }
-            try await Janitor.release(cluster.folder)
+        }
+
+        @Test func `a switchover to a reader of a failing archive is cancelled without stopping the primary`()
+            async throws
+        {
+            try await withArchiveReader { cluster, primary, replica in
+                try await Shell.check("touch \(cluster.folder)/archive/broken")
+                try await primary.sql("CREATE TABLE t AS SELECT generate_series(1, 1000)")
+                let postmaster = await primary.postmasterPID()
+                let result = try await primary.control("switchover --candidate \(replica.name) --force", seconds: 150)
+                #expect(result.output.contains("has read the WAL archive only up to"), "\(result)")
+                #expect(await primary.postmasterPID() == postmaster)
+            }
         }
     }
 }

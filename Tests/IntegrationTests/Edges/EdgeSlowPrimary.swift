@@ -278,6 +278,21 @@ extension IntegrationTests {
             }
         }
 
+        @Test(arguments: [false, true])
+        func `a sealed failover requires a restore_command that responds in time`(isSlow: Bool) async throws {
+            let command = "recovery_conf: {restore_command: 'test -e ../slow && sleep 4; false'}"
+            try await Self.withPair(["synchronous_mode: true"], postgres: [command]) { pair in
+                if isSlow { try await Shell.check("touch \(pair.replica.folder)/slow") }
+                try await pair.primary.killNode()
+                let expected = isSlow ? "by acquiring session lock" : "in a sealed failover"
+                try await eventually("the promotion", within: .seconds(60)) {
+                    await pair.replica.agent?.log.contains("promoted self to leader \(expected)") == true ? true : nil
+                }
+                try await Shell.check("rm -f \(pair.replica.folder)/slow")
+                #expect(await pair.replica.agent?.log.contains("sealed failover is not used") == isSlow)
+            }
+        }
+
         @Test func `a promotion does not request the history files of skipped timeline IDs from the archive`()
             async throws
         {
