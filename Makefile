@@ -168,7 +168,7 @@ model: ## check the failover models and their mutations (needs Java; LARGE=1 tak
 unit: ## build and run one test module without the binaries (MODULE=PatroniCoreTests: the rules; TESTS=NAME: matching tests)
 	PATRONI_TEST_MODULE=$(or $(MODULE),PatroniCoreTests) $(SWIFT) build --build-tests --scratch-path .build-unit \
 	    --disable-index-store -debug-info-format none
-	.build-unit/$(TEST_PROGRAM) --filter '$(or $(TESTS),.)'
+	.build-unit/$(TEST_PROGRAM) --filter '$(or $(TESTS),.)' $(if $(TESTS),,$(call skips,$(EXTENDED_CORE)))
 
 tidy: build-tests ## run the checks of the code conventions, the manual and the manifests, and the configuration tests
 	$(TEST) --filter 'TidyTests|PatroniConfigurationTests'

@@ -17,6 +17,7 @@ SCENARIOS_3 = SynchronousCluster/ SwitchoverToStalledReplica/ RestoreUnderWrites
 EXTENDED_DCS = DCSTests.StoreModelTests/ DCSTests.StoreContractOutageTests/ DCSTests.Etcd3ClusterTests/ DCSTests.ZooKeeperTests/
 EXTENDED_POSTGRES = PostgresTests.ModelAndRealityTests/ PostgresTests.IsolatedRecoveryTests/ PostgresTests.LostChangesTests/ \
     PostgresTests.LostPropertyTests/
+EXTENDED_CORE = ExhaustiveElectionTests/
 
 filters = $(addprefix --filter ,$(1))
 skips = $(addprefix --skip ,$(1))
@@ -31,7 +32,7 @@ REGULAR_ROWS = '$(call filters,$(SCENARIOS_1))' '$(call filters,$(SCENARIOS_2))'
     '$(call filters,$(DCS_ROW)) $(call skips,StoreContractLeaderTests $(EXTENDED_DCS))' \
     '$(call filters,$(POSTGRES_ROW)) $(call skips,$(EXTENDED_POSTGRES))' \
     '$(call filters,$(SIMULATION_ROW)) $(SKIPPED)' \
-    '$(call skips,^IntegrationTests $(DCS_ROW) $(POSTGRES_ROW) $(SIMULATION_ROW))'
+    '$(call skips,^IntegrationTests $(DCS_ROW) $(POSTGRES_ROW) $(SIMULATION_ROW) $(EXTENDED_CORE))'
 
 # The argument is appended to each row.
 CLUSTERS_1 = IntegrationTests/(BadInput|BadObjects|BesideRealPatroni|InKubernetes|InThePod|WhenTheAPIServerFails)
@@ -40,4 +41,4 @@ CLUSTERS_3 = IntegrationTests/(FlightRecords|Headlines|MajorUpgrade|ProblemsOfAR
 CLUSTER_ROWS = '--filter $(CLUSTERS_1) $(1)' '--filter $(CLUSTERS_2) $(1)' '--filter $(CLUSTERS_3) $(1)' \
     '--filter ^IntegrationTests $(call skips,$(CLUSTERS_1) $(CLUSTERS_2) $(CLUSTERS_3)) $(1)'
 EXTENDED_ROWS = $(call CLUSTER_ROWS,$(call skips,$(SCENARIOS_1) $(SCENARIOS_2) $(SCENARIOS_3))) \
-    '$(call filters,$(EXTENDED_DCS))' '$(call filters,$(EXTENDED_POSTGRES))'
+    '$(call filters,$(EXTENDED_DCS))' '$(call filters,$(EXTENDED_POSTGRES))' '$(call filters,$(EXTENDED_CORE))'

@@ -44,7 +44,7 @@ package final class MemberClient: PeerClient {
         credentials.withLock { $0 = control.credentials }
     }
 
-    /// Queries the status of all members concurrently. A member without a usable response within two seconds, or by the
+    /// Queries the status of all members concurrently. A member without a status page within two seconds, or by the
     /// deadline, is treated as unreachable (API-153, API-204). The result is in the order of `members`.
     package func status(of members: [Member], by deadline: Moment) async -> [PeerStatus] {
         let deadline = min(deadline, time.now + .seconds(2))
@@ -59,11 +59,9 @@ package final class MemberClient: PeerClient {
     }
 
     private func fetchPeerStatus(of member: Member, by deadline: Moment) async -> PeerResponse? {
-        guard let url = member.apiURL,
-            let response = await statusResponse(of: member.name, at: url, by: deadline),
-            let status = response.json.flatMap(PeerResponse.init(statusPage:)), status.isUsableInElection
-        else { return nil }
-        return status
+        guard let url = member.apiURL else { return nil }
+        return await statusResponse(of: member.name, at: url, by: deadline)?.json.flatMap(
+            PeerResponse.init(statusPage:))
     }
 
     private func statusResponse(of name: MemberName, at url: String, by deadline: Moment) async -> HTTPClientResponse? {

@@ -205,7 +205,8 @@ import Testing
                             Member(name: "silent"), member("stopped", stopped.port),
                         ], by: SystemClock().now + .seconds(100))
                     #expect(answers.map(\.name) == ["p1", "gone", "p0", "silent", "stopped"])
-                    #expect(answers.map(\.isReachable) == [true, false, true, false, false])
+                    #expect(answers.map { $0.server == .unreachable } == [false, true, false, true, false])
+                    #expect(answers[4].server == .absent)
                     #expect(answers[0].response?.isInRecovery == true)
                     #expect(answers[2].response?.position == LSN(50_615_896))
                 }

@@ -205,7 +205,7 @@ import Testing
         Row(
             "a candidate that lacks the former leader's last WAL is not promoted",
             lagging.asked(.switchover(to: "beta")),
-            fires: "leader-race/lacks-final-wal", then: .settles(.lacksWALInSwitchover(ByteCount(50)))),
+            fires: "leader-race/too-far-behind", then: .settles(.lacksWALInSwitchover(ByteCount(50)))),
         Row(
             "after ttl, it still yields to the former leader", lagging.asked(.switchover(to: "beta")),
             memory: { $0.leaderLockFreeSince = .start - .seconds(30) },
@@ -213,7 +213,7 @@ import Testing
             then: .settles(.peerIsAhead("alpha"))),
         Row(
             "a manual failover accepts the loss", lagging.asked(.failover(to: "beta")),
-            fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderLock, .clearFailoverRequest],
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock, .clearFailoverRequest],
             then: .begins(.promote)),
         Row(
             "the primary starts again after a cancelled switchover, even in maintenance mode",

@@ -31,7 +31,7 @@ import Testing
         let result = await simulate(plan)
         #expect(result.violation?.explanation == nil)
         #expect(result.statistics.promotions == 0 && result.statistics.agentHalts > 0)
-        plan.rules = plan.rules.map { $0.removingRules(named: ["leader-race/promised-to-this-name"]) }
+        plan.rules = plan.rules.map { $0.removingRules(named: ["leader-race/primary-alive"]) }
         #expect(await simulate(plan).violation?.invariant == .oneWriter)
     }
 }

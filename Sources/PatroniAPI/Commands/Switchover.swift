@@ -141,8 +141,8 @@ struct SwitchoverCommand: Sendable {
         }
         let peers = await backend.peerStatus(of: members)
         // Evaluate the candidates by their own reported status (API-153).
-        let candidacy = PromotionEligibility(nil, settings)
-        if !peers.contains(where: { candidacy.permanentPromotionObstacle(for: $0) == nil }) {
+        let election = Election(withoutLeaderOf: Cluster(), settings, replicas: peers)
+        if !peers.contains(where: { election.readinessObstacle(of: $0.name) == nil }) {
             throw RequestRejection(
                 412, "\(request.action.rawValue) is not possible: no good candidates have been found")
         }

@@ -10,10 +10,11 @@ extension Assessment {
     func promotionObstaclesOfReplicas() -> [MemberName: PromotionObstacle] {
         let replicas = members.filter { !$0.isLeader }
         let peers = replicas.map { PeerStatus(name: $0.name, response: status(of: $0.name)?.peer) }
-        let election = ElectionPreview(facts.cluster, settings, replicas: peers, at: facts.observedAt)
+        let election = Election(withoutLeaderOf: facts.cluster, settings, replicas: peers)
         var obstacles: [MemberName: PromotionObstacle] = [:]
         for replica in replicas {
-            obstacles[replica.name] = obstacleOutsideElection(for: replica) ?? election.obstacle(for: replica.name)
+            obstacles[replica.name] =
+                obstacleOutsideElection(for: replica) ?? election.failoverObstacle(of: replica.name)
         }
         return obstacles
     }
@@ -22,7 +23,7 @@ extension Assessment {
     private func obstacleOutsideElection(for replica: Member) -> PromotionObstacle? {
         if replica.isUnreachable { return .unreachable }
         if facts.dcsError == nil, hasLostDCS(replica) { return .other("cannot reach the DCS") }
-        if replica.problem?.isSevere == true { return .notRunning }
+        if replica.problem?.isSevere == true || !facts.cluster.hasMember(replica.name) { return .notRunning }
         // A promotion waits for the WAL receiver to exit, and a hung one might not.
         if replica.problem?.code == .replicationStalled { return .other("is not receiving WAL") }
         let problem = diagnosis(of: replica.name)?.problem

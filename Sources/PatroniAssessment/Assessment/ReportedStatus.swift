@@ -13,7 +13,7 @@ struct ReportedStatus: Sendable {
     /// The fields that an election evaluates.
     let peer: PeerResponse
     let role: MemberRole?
-    let state: MemberState?
+    var state: MemberState? { peer.state }
     let replicationState: String?
     let receivedPosition: LSN?
     let isReplayPaused: Bool
@@ -28,7 +28,6 @@ struct ReportedStatus: Sendable {
         guard let peer = PeerResponse(statusPage: page) else { return nil }
         self.peer = peer
         role = page["role"]?.string.flatMap(MemberRole.init(parsing:))
-        state = page["state"]?.string.flatMap(MemberState.init(rawValue:))
         replicationState = page["replication_state"]?.string
         receivedPosition = page["xlog"]?["received_location"]?.int.flatMap(LSN.init(number:))
         isReplayPaused = page["xlog"]?["paused"] == true

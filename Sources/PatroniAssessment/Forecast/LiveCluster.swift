@@ -83,12 +83,11 @@ package struct MemberReport: Sendable, Hashable {
 
     /// Parses the response of `GET /patroni`. Returns nil if it is not a status page.
     package init?(statusPage page: JSON) {
-        guard let response = PeerResponse(statusPage: page), let state = page["state"]?.string else { return nil }
-        let isStreaming = page["replication_state"]?.string == "streaming"
+        guard let response = PeerResponse(statusPage: page), page["state"]?.string != nil else { return nil }
         self.init(
             server: Server(
-                MemberState(rawValue: state), response.position, isInRecovery: response.isInRecovery,
-                isStreaming: isStreaming),
+                response.state, response.position, isInRecovery: response.isInRecovery,
+                isStreaming: response.isReceivingWAL),
             timeline: response.timeline, hasWatchdogFailed: response.hasWatchdogFailed)
         slotProblems = SlotProblem.all(in: page)
     }

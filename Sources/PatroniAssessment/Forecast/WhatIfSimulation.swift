@@ -279,6 +279,7 @@ struct WhatIfSimulation {
                 dcs.members[place].sealedFailoverStatus = SealedFailoverStatus(
                     unreachableLeader: player.leaderMonitor.unreachableLeader(at: now),
                     sealedTakeoverListVersion: version)
+                dcs.members[place].sealedFailoverStatus?.hasWatchdogFailed = player.watchdogProblem != nil
             }
             dcs.members[place].role = player.server.isPrimary ? .primary : .replica
             dcs.members[place].timeline = player.server.running?.timeline ?? dcs.members[place].timeline

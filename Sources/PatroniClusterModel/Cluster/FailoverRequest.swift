@@ -27,6 +27,8 @@ package struct FailoverRequest: Sendable, Hashable, Codable {
     }
 
     package var isSwitchover: Bool { leader != nil }
+    /// Whether an operator has chosen the member, and has accepted the loss of data (HA-111).
+    package func isManualFailover(to name: MemberName) -> Bool { !isSwitchover && candidate == name }
     /// Whether `member` is in the requested site, or the request has no site.
     package func acceptsSite(of member: Member) -> Bool { site == nil || site == member.site }
 

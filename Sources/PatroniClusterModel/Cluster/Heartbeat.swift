@@ -45,10 +45,12 @@ package struct SealedFailoverStatus: Sendable, Hashable, Codable {
     /// Whether a sealed member prefers the candidate with the least WAL to replay. Earlier releases do not, and all
     /// candidates must use the same order.
     package var comparesReplay: Bool?
+    /// Whether the member lacks its required watchdog. It is published only while the leader is unreachable.
+    package var hasWatchdogFailed: Bool?
 
     private enum CodingKeys: String, CodingKey {
         case unreachableLeader = "missed", sealedTakeoverListVersion = "sealed", unresponsiveMembers = "unanswered"
-        case comparesReplay
+        case comparesReplay, hasWatchdogFailed
     }
 
     package init(unreachableLeader: MemberName? = nil, sealedTakeoverListVersion: KeyVersion? = nil) {
@@ -62,6 +64,7 @@ package struct SealedFailoverStatus: Sendable, Hashable, Codable {
         out["sealed"] = sealedTakeoverListVersion.map { .string($0.text) }
         out["unanswered"] = unresponsiveMembers.map { .array($0.map { .string($0.text) }) }
         out["compares_replay"] = comparesReplay.map(JSON.bool)
+        out["watchdog_failed"] = hasWatchdogFailed.map(JSON.bool)
         return out
     }
 
@@ -69,6 +72,7 @@ package struct SealedFailoverStatus: Sendable, Hashable, Codable {
         unreachableLeader = object["misses"]?.string.map { MemberName($0) }
         sealedTakeoverListVersion = object["sealed"]?.string.map { KeyVersion($0) }
         comparesReplay = object["compares_replay"]?.bool
+        hasWatchdogFailed = object["watchdog_failed"]?.bool
         unresponsiveMembers = object["unanswered"]?.array?.compactMap { $0.string.map { MemberName($0) } }
     }
 }

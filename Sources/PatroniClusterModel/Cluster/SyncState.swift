@@ -23,6 +23,8 @@ package struct SyncState: Sendable, Hashable, Codable {
     }
 
     package var isEmpty: Bool { leader == nil }
+    /// The leader and the standbys.
+    package var members: [MemberName] { [leader].compactMap(\.self) + standbys }
 
     /// Whether the member is the leader or one of the synchronous standbys. Names are compared case-insensitively
     /// (DCS-039).

@@ -14,11 +14,43 @@ package struct PeerStatus: Sendable, Hashable, Codable {
         self.response = response
     }
 
-    package var isReachable: Bool { response != nil }
+    package var server: PeerServer {
+        guard let response else { return .unreachable }
+        guard let position = response.position else { return .absent }
+        return response.isInRecovery ? .replica(position) : .primary(position)
+    }
+
+    package var isPrimary: Bool { if case .primary = server { true } else { false } }
+
+    /// Whether the member might accept writes. An agent without a server rules that out only if it has observed that
+    /// PostgreSQL is neither running nor a primary, which it does together with its first read of the DCS.
+    package var mightBePrimary: Bool {
+        guard let response, response.isInRecovery else { return true }
+        return response.position == nil
+            && ([nil, .running].contains(response.state) || response.hasNeverReachedDCS == true)
+    }
+}
+
+/// What a query has shown about a member's PostgreSQL.
+package enum PeerServer: Sendable, Hashable {
+    case unreachable
+    /// The agent responds, but PostgreSQL reports no LSN. It is stopped, starting, being cloned or not responding.
+    case absent
+    case replica(LSN)
+    case primary(LSN)
+
+    package var position: LSN? {
+        switch self {
+        case .replica(let position), .primary(let position): position
+        case .unreachable, .absent: nil
+        }
+    }
 }
 
 /// The fields of a status page that the rules use (API-204).
 package struct PeerResponse: Sendable, Hashable, Codable {
+    /// Nil if PostgreSQL does not respond to the member's agent.
+    package var state: MemberState?
     package var isInRecovery: Bool
     /// The write LSN of a primary, or the larger of the received and replayed LSN of a replica. It is nil if PostgreSQL
     /// is not running.
@@ -44,7 +76,7 @@ package struct PeerResponse: Sendable, Hashable, Codable {
     package var replayedPosition: LSN?
     /// See ``StandbyProgress/isReplayBlocked``. Patroni and older builds do not report it.
     package var isReplayBlocked: Bool?
-    /// Whether the member was the leader, has rebooted within `ttl`, and has not been replaced. Patroni and older
+    /// Whether the member was the leader, was rebooted or fenced, and has not been replaced. Patroni and older
     /// builds do not report it.
     package var isRecoveringAsLeader: Bool?
     /// True if the agent has not reached the DCS since it started, and otherwise nil. Patroni serves no API in that state.
@@ -55,7 +87,7 @@ package struct PeerResponse: Sendable, Hashable, Codable {
         case isInRecovery, position, timeline, tags, hasWatchdogFailed, dcsLastSeen, isReceivingWAL = "isReceiving",
             systemIdentifier
         case failsafePromiseRecipient = "failsafeLeader", site, isUnconfirmedClone, syncBeforeDCSRestore, replacedData
-        case replayedPosition, isReplayBlocked, isRecoveringAsLeader, hasNeverReachedDCS
+        case replayedPosition, isReplayBlocked, isRecoveringAsLeader, hasNeverReachedDCS, state
     }
 
     package init(
@@ -71,8 +103,8 @@ package struct PeerResponse: Sendable, Hashable, Codable {
         self.isReceivingWAL = isReceivingWAL
     }
 
-    /// Whether the response can be evaluated in an election. Otherwise the member counts as unreachable, as in Patroni.
-    package var isUsableInElection: Bool { position != nil || isRecoveringAsLeader == true }
+    /// Whether the member has a data directory that is not being created.
+    package var hasData: Bool { position != nil || systemIdentifier != nil && state != .creatingReplica }
 
     /// Parses another member's status page. Older versions use the name `wal` for `xlog` (API-190, API-204).
     package init?(statusPage: JSON) {
@@ -83,6 +115,7 @@ package struct PeerResponse: Sendable, Hashable, Codable {
         let recovering = !((written ?? 0) != 0 || role == .primary)
         let received = wal?["received_location"]?.int ?? 0
         let replayed = wal?["replayed_location"]?.int ?? 0
+        state = page["state"]?.string.flatMap(MemberState.init(rawValue:))
         isInRecovery = recovering
         position = wal == nil ? nil : LSN(number: recovering ? max(received, replayed) : written ?? 0)
         replayedPosition = wal?["replayed_location"]?.int.flatMap(LSN.init(number:))

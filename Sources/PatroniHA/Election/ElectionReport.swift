@@ -55,9 +55,10 @@ extension ElectionReport {
             situation.facts.lockAcquisition != .held, end != .disconnectingFromFormerLeader
         else { return nil }
         let responses = peers ?? situation.facts.peers
-        let others = situation.allOtherMembers.map { member in
-            Candidate(member.name, situation.inferredPromotionObstacle(for: member, responses: responses))
-        }
+        var election = situation.election(among: responses ?? [])
+        // The other members have their own deadlines, and only a running primary is known to apply to all of them.
+        election.writeDeadline = WriteDeadline(primaryAmong: responses ?? [])
+        let others = situation.allOtherMembers.map { Candidate($0.name, situation.obstacle(of: $0, in: election)) }
         self.init(
             me: situation.me, formerLeader: situation.observation.lastClusterWithLeader?.leader?.name,
             candidates: others + [Candidate(situation.me, end.promotionObstacle(in: situation))])
@@ -74,79 +75,17 @@ extension Situation {
         return known.values.sorted { $0.name < $1.name }
     }
 
-    /// Infers why `member` cannot be promoted, using only the information available to the local agent. Returns nil if
-    /// no reason is found.
-    func inferredPromotionObstacle(for member: Member, responses: [PeerStatus]?) -> PromotionObstacle? {
-        guard let peer = responses?.first(where: { $0.name == member.name }) else {
-            return promotionObstacleFromMemberState(of: member) ?? promotionObstacleKnownWithoutQuery(
-                for: member.name, tags: member.tags) ?? .notQueried
+    /// Returns why another member is not promoted, according to this member's facts.
+    fileprivate func obstacle(of member: Member, in election: Election) -> PromotionObstacle? {
+        let isAwaitingOperator = isPaused && member.isEligibleForPromotion && failoverRequest?.candidate != member.name
+        if let candidate = election[member.name] {
+            if isAwaitingOperator, candidate.isReplica { return .maintenanceMode }
+            return election.reason(against: candidate)?.promotionObstacle(of: member.name, in: election)
         }
-        guard let response = peer.response else { return promotionObstacleFromMemberState(of: member) ?? .unreachable }
-        let tags = cluster?.member(member.name)?.tags ?? response.tags
-        if !response.isInRecovery, response.position != nil {
-            return tags.isEligibleForPromotion ? .primaryWithoutLock : .taggedNoFailover
-        }
-        if let obstacle = promotionObstacleKnownWithoutQuery(for: member.name, tags: tags)
-            ?? promotionEligibility.electionObstacle(for: peer)
-        {
-            return obstacle
-        }
-        return obstacleFromBetterCandidate(for: peer, among: responses ?? [])
-    }
-
-    /// Returns why the member cannot be promoted according to the PostgreSQL state in its member key, such as starting
-    /// or stopped. That state can explain why the member did not respond.
-    private func promotionObstacleFromMemberState(of member: Member) -> PromotionObstacle? {
-        switch cluster?.member(member.name)?.state {
-        case .starting, .restarting, .startingAfterCustomBootstrap: .starting
-        case .initializing, .creatingReplica, .runningCustomBootstrap: .withoutData
-        case .stopped, .crashed, .startFailed, .restartFailed, .stopFailed, .stopping: .notRunning
-        case .running, .initdbFailed, .customBootstrapFailed, nil: nil
-        }
-    }
-
-    /// Returns an obstacle that can be determined without querying the member.
-    private func promotionObstacleKnownWithoutQuery(for name: MemberName, tags: Tags) -> PromotionObstacle? {
-        if tags.isEligibleForPromotion, isPaused { return failoverRequest?.candidate == name ? nil : .maintenanceMode }
+        let published = PromotionObstacle(server: .unreachable, state: cluster?.member(member.name)?.state)
+        if published != .unreachable { return published }
+        if isAwaitingOperator { return .maintenanceMode }
         return promotionEligibility.promotionObstacle(
-            for: name, tags: tags,
-            requestedCandidate: RequestedFailoverRace.isRequestDue(self) ? failoverRequest?.candidate : nil)
-    }
-
-    /// Returns an obstacle if another reachable member has a higher LSN, or the same LSN and a better site or
-    /// priority.
-    private func obstacleFromBetterCandidate(for peer: PeerStatus, among responses: [PeerStatus]) -> PromotionObstacle?
-    {
-        guard let position = peer.response?.position else { return .notRunning }
-        var rivals = responses.compactMap { other in
-            other.name == peer.name
-                ? nil : other.response.flatMap { response in competingCandidate(named: other.name, response: response) }
-        }
-        if isEligibleForPromotion, !promotionEligibility.isOutdated(timeline), let runningServer {
-            rivals.append((me, runningServer.position, observation.tags.failoverPriority, observation.site))
-        }
-        if let ahead = rivals.filter({ $0.position > position }).max(by: { $0.position < $1.position }) {
-            return .behindOtherMember(ahead.name, position.lag(behind: ahead.position))
-        }
-        let rank = sitePreference.rank(of: peer.response?.site)
-        rivals.removeAll { $0.position != position || sitePreference.rank(of: $0.site) < rank }
-        if let site = rivals.first(where: { sitePreference.rank(of: $0.site) > rank })?.site {
-            return .outsidePreferredSite(site)
-        }
-        let ours = (cluster?.member(peer.name)?.tags ?? peer.response?.tags ?? Tags()).failoverPriority
-        if let better = rivals.first(where: { $0.priority > ours }) {
-            return .lowerPriority(than: better.name, theirs: better.priority, ours: ours)
-        }
-        return nil
-    }
-
-    private typealias CompetingCandidate = (name: MemberName, position: LSN, priority: Int, site: Site?)
-
-    private func competingCandidate(named name: MemberName, response: PeerResponse) -> CompetingCandidate? {
-        let tags = cluster?.member(name)?.tags ?? response.tags
-        guard tags.isEligibleForPromotion, !response.hasWatchdogFailed, let position = response.position,
-            !promotionEligibility.isOutdated(response.timeline)
-        else { return nil }
-        return (name, position, tags.failoverPriority, response.site)
+            for: member.name, tags: member.tags, requestedCandidate: dueFailoverRequest?.candidate) ?? .notQueried
     }
 }

@@ -12,12 +12,7 @@ enum LeaderRace {
         outcome of the leader election.
         """,
         when: { $0.isLeaderLockFree && $0.runningServer != nil },
-        [
-            lockOutcomeRules, [UnfencedLeaderRule.rule], eligibilityRules, RaceUnderFailsafe.rules,
-            RestoredDCSRules.electionRules, [RestoredDCSRules.manualFailoverToReplacedDataRule],
-            RequestedFailoverRace.rules,
-            [UnrecordedPeerTimelineCheck.rule], RaceComparison.rules,
-        ].flatMap(\.self))
+        lockOutcomeRules + preparationRules + primaryRules + electionRules)
 
     /// Rules for the result of the attempt to acquire the leader lock.
     private static let lockOutcomeRules: [Rule] = [
@@ -115,10 +110,9 @@ enum LeaderRace {
         },
     ]
 
-    /// Rules that check this member's own eligibility, without querying other members.
-    private static let eligibilityRules: [Rule] = [
-        // Disconnect from the former leader before checking eligibility for promotion. With quorum commit, even an
-        // ineligible member votes with its LSN, so that LSN must stop changing.
+    /// With quorum commit, even a member that cannot be promoted votes, so these rules precede its eligibility.
+    private static let preparationRules: [Rule] = [
+        UnfencedLeaderRule.rule,
         Rule(
             "leave-the-former-leader",
             """
@@ -134,19 +128,6 @@ enum LeaderRace {
                 : .act(.disconnectUpstream, because: .disconnectingFromFormerLeader)
         },
         Rule(
-            "backing-off",
-            """
-            If this member's last promotion has just failed, it stays out of the election for a short time so that \
-            another member can take over (HA-085).
-            """
-        ) {
-            situation in
-            guard let until = situation.ruleState.raceBackoffUntil, situation.observation.now < until,
-                !situation.isPrimary, !isManualFailoverToSelf(situation)
-            else { return nil }
-            return .endCycle(.backingOffAfterFailedPromotion, again: until - situation.observation.now)
-        },
-        Rule(
             "paused-standby",
             """
             In maintenance mode, a replica is not promoted unless it is the candidate of an immediate switchover or \
@@ -158,6 +139,10 @@ enum LeaderRace {
             else { return nil }
             return .endCycle(.notPromotingInMaintenanceMode)
         },
+    ]
+
+    /// A running primary holds no election. It takes the lock unless another member has been promoted since.
+    private static let primaryRules: [Rule] = [
         Rule(
             "paused-foreign-primary",
             """
@@ -231,72 +216,78 @@ enum LeaderRace {
         ) { situation in
             situation.isPrimary ? .act(.acquireLeaderLock, because: .healthiestInLeaderRace) : nil
         },
-        Rule(
-            "not-allowed",
-            """
-            If this member is tagged nofailover, it does not take part in the election, unless it is the leader that \
-            has rebooted before its lock expired (HA-089).
-            """
-        ) { situation in
-            situation.isEligibleForPromotion ? nil : .endCycle(.taggedNoFailover, again: .seconds(1))
-        },
-        Rule(
-            "without-watchdog",
-            "If a watchdog is required but unusable, this member does not take part in the election (HA-091, HA-298)."
-        ) {
-            situation in
-            situation.watchdogProblem.map { .endCycle(.watchdogUnusable($0), again: .seconds(1)) }
-        },
-        Rule(
-            "log-still-grows",
-            """
-            If primary_race_backoff is set and this replica might still be receiving WAL, the agent delays the \
-            election for up to primary_race_backoff seconds. The primary might still be running and reacquire the \
-            leader lock (HA-084).
-            """
-        ) { situation in
-            let window = situation.settings.primaryRaceBackoff
-            guard window > .zero, !situation.isPaused, !situation.settings.isStandbyCluster,
-                situation.failoverRequest?.candidate == nil, situation.failoverRequest?.site == nil,
-                let since = situation.ruleState.leaderLockFreeSince, let before = situation.ruleState.lsnOneLoopWaitAgo
-            else { return nil }
-            let left = since + window - situation.observation.now
-            let grows = situation.runningServer?.isStreaming == true && situation.ownLSN > before
-            guard left > .zero && grows || left > window - situation.settings.loopWait else { return nil }
-            return .endCycle(.raceBackoff(left: left), again: min(left, .seconds(1)))
-        },
+    ]
+
+    /// The steps of ``Election/reason(against:)`` for this member, and the query that they need.
+    private static let electionRules: [Rule] = [
+        ElectionSteps.eligibility(in: \.election),
         Rule(
             "not-synchronous",
             """
-            If synchronous_mode is on and this member is not a synchronous standby, it is not promoted \
-            automatically, because it might lack acknowledged commits (HA-093).
-            """
-        ) {
-            situation in
-            // Skip this rule after a DCS restore, because the `unconfirmed-after-restore` rule applies instead.
-            guard situation.isMissingFromSyncKey, situation.settings.synchronousMode == .on,
-                !isManualFailoverToSelf(situation),
-                situation.observation.dcsRollback == nil
-            else { return nil }
-            // A rebuilt leader publishes `nosync`, and `/sync` might then be void. Otherwise the query is only a delay.
-            let leader = situation.cluster?.members.first { situation.cluster?.sync.leader?.matches($0.name) == true }
-            if leader?.tags.canBeSynchronous == false, situation.facts.peers == nil { return .fetch(.statusOfPeers) }
-            return .endCycle(.notSynchronous, again: .seconds(1))
-        },
-        Rule(
-            "unconfirmed-clone",
-            """
-            If the data directory was cloned or restored after a leader added this member to /sync, the member is not \
-            promoted automatically, because the new data might lack acknowledged commits. If that is true of every \
-            member in /sync, the election compares LSNs instead.
+            If synchronous_mode is on and /sync does not list this member, or lists it for data that has been replaced \
+            since, the member is not promoted automatically, because it might lack acknowledged commits. If the data of \
+            every listed member has been replaced, the election compares LSNs instead (HA-093).
             """
         ) { situation in
-            guard situation.isOutrankedClone, !isManualFailoverToSelf(situation) else { return nil }
-            return situation.pendingPeerQuery ?? .endCycle(.unconfirmedClone, again: .seconds(1))
+            let election = situation.election
+            guard let reason = election.missingListing(of: election.own) else { return nil }
+            // A rebuilt leader publishes `nosync`. Otherwise the query would only delay following the next leader.
+            let leader = situation.cluster?.members.first { election.sync?.leader?.matches($0.name) == true }
+            let mightBeVoid = election.own.isUnconfirmedClone || leader?.tags.canBeSynchronous == false
+            return (mightBeVoid ? situation.pendingPeerQuery : nil) ?? .endCycle(reason, again: .seconds(1))
+        },
+        Rule(
+            "ask-the-others",
+            """
+            Before trying to acquire the leader lock, the agent queries the other members for their current LSNs, \
+            because the values in the DCS can be up to loop_wait old. The candidate of a switchover skips the query if \
+            it wins without the others (HA-095, HA-115).
+            """
+        ) { situation in
+            guard let query = situation.pendingPeerQuery else { return nil }
+            guard situation.dueFailoverRequest?.isSwitchover == true, case let election = situation.election,
+                election.isRequested(election.own), !election.hasDCSLostChanges
+            else { return query }
+            return election.reason(against: election.own) == nil ? nil : query
+        },
+        ElectionSteps.writeDeadline(in: \.election),
+        ElectionSteps.requiredPosition(in: \.election),
+        Rule(
+            "former-leader-is-recovering",
+            """
+            This member waits for up to primary_start_timeout for a member that is starting and might have more commits. \
+            That is a leader that has returned from a reboot or from fencing. If the DCS has lost changes, or this replica \
+            does not accept connections yet, it is any former primary. If every member in /sync was rebuilt, it is any \
+            member.
+            """
+        ) { situation in
+            let election = situation.election
+            return election.pendingRecovery(before: election.own).map { .endCycle($0, again: .milliseconds(500)) }
+        },
+        ElectionSteps.rivalWithMoreWAL(in: \.election),
+        Rule(
+            "too-few-votes",
+            """
+            With synchronous replication, this member is not promoted until enough members in /sync are confirmed to be \
+            at or behind its LSN, which proves that it has every acknowledged commit. The same applies to a /sync key that \
+            the DCS has lost, and that a member remembers. A manual failover skips this check (HA-102, HA-196).
+            """
+        ) { situation in
+            let election = situation.election
+            guard let reason = election.missingVotes(of: election.own) else { return nil }
+            // A voter normally disconnects at once, but a stalled disk can delay it for up to a minute.
+            let interval: Duration = .milliseconds(situation.hasLeaderLockBeenFree(forLessThan: .seconds(1)) ? 50 : 200)
+            return .endCycle(reason, again: election.candidates.allSatisfy(\.hasFinalLSN) ? .seconds(1) : interval)
+        },
+        ElectionSteps.preferredRival(in: \.election),
+        Rule(
+            "healthiest",
+            """
+            If the cluster has no leader, this member qualifies and it has no better candidate to wait for, it tries to \
+            acquire the leader lock (HA-103).
+            """
+        ) { _ in
+            .act(.acquireLeaderLock, because: .healthiestInLeaderRace)
         },
     ]
-
-    static func isManualFailoverToSelf(_ situation: Situation) -> Bool {
-        situation.promotionEligibility.isManualFailover(to: situation.me)
-    }
 }

@@ -69,6 +69,18 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
 
     static let withoutDCS = PromotionObstacle.other("has not reached the DCS since its agent started")
 
+    /// Creates the obstacle of a member that reports no LSN. Its state can also explain why it did not respond.
+    init(server: PeerServer, state: MemberState?) {
+        self =
+            switch state {
+            case .starting, .restarting, .startingAfterCustomBootstrap: .starting
+            case .initializing, .creatingReplica, .runningCustomBootstrap: .withoutData
+            case .stopped, .crashed, .startFailed, .restartFailed, .stopFailed, .stopping: .notRunning
+            case .running, .initdbFailed, .customBootstrapFailed, nil:
+                server == .unreachable ? .unreachable : .notRunning
+            }
+    }
+
     static func unreadablePlan(in key: String) -> PromotionObstacle {
         .other("is not promoted because the DCS key \"\(key)\" does not contain a valid plan")
     }
@@ -161,19 +173,28 @@ extension Reason {
     /// Returns why this member was not promoted, given the reason that ended an HA cycle in a leaderless cluster.
     /// Returns nil if that reason does not prevent promotion.
     package func promotionObstacle(in situation: Situation) -> PromotionObstacle? {
-        switch self {
+        promotionObstacle(of: situation.me, in: situation.election)
+    }
+
+    /// Returns this reason as the obstacle of a candidate, or nil if it does not prevent a promotion.
+    func promotionObstacle(of name: MemberName, in election: Election) -> PromotionObstacle? {
+        let timelineObstacle = election[name]?.timeline.map(PromotionObstacle.olderTimeline) ?? .unknownTimeline
+        return switch self {
+        case .cannotBePromoted(let obstacle): obstacle
         case .taggedNoFailover, .demotedBecauseTaggedNoFailover: .taggedNoFailover
         case .watchdogUnusable, .releasedLockWatchdogUnusable, .demotedWithoutWatchdog: .watchdogUnusable
         case .olderTimeline(let own, let recorded) where own == recorded: .conflictingTimeline(recorded)
         case .olderTimeline(let own, _): own.map(PromotionObstacle.olderTimeline) ?? .unknownTimeline
-        case .demotedNotHealthiest: situation.timeline.map(PromotionObstacle.olderTimeline) ?? .unknownTimeline
+        case .demotedNotHealthiest, .dataPredatesRestore: timelineObstacle
         case .tooFarBehind(let lag): .tooFarBehind(lag)
-        case .lacksWALInSwitchover(let lag): .behindOtherMember(situation.failoverRequest?.leader ?? "the leader", lag)
-        case .peerIsAhead(let peer): .behindOtherMember(peer, situation.lag(behind: peer))
+        case .lacksWALInSwitchover(let lag): .behindOtherMember(election.request?.leader ?? "the leader", lag)
+        case .peerIsAhead(let peer):
+            .behindOtherMember(peer, election[name]?.lsn.lag(behind: election[peer]?.lsn ?? .zero) ?? .zero)
         case .peerHasPriority(let peer, let theirs, let ours):
             .lowerPriority(than: peer, theirs: theirs, ours: ours)
         case .peerIsInUnaffectedPod(let peer):
             .other("leaves the election to \(peer), because its own pod is terminating or its node is not ready")
+        case .formerLeaderHasReturned(let peer): .other("leaves the election to the former leader \(peer)")
         case .peerHasLessToReplay(let peer): .other("has more WAL to replay than \(peer)")
         case .confirmingFormerLeaderIsDown(let leader):
             .other("is waiting for retry_timeout to confirm that PostgreSQL on \(leader) is down")
@@ -202,7 +223,7 @@ extension Reason {
         case .sameNamedAgentIsFailsafePrimary, .waitingForPrimaryInEmptyDCS, .waitingForOldLeaseAfterDCSRestore,
             .mightLackCommitsAfterDCSRestore,
             .lockHeldByOtherAgent:
-            .other("is not eligible: \(logLine(for: situation.me))")
+            .other("is not eligible: \(logLine(for: name))")
         case .waitingForNewLeaderAfterDemotion: .other("has just stepped down")
         case .lostRace: .lostRace
         case .lockAcquisitionOutcomeUnknown: .lockOutcomeUnknown
@@ -213,14 +234,7 @@ extension Reason {
         case .startFailed: .notRunning
         case .jobInProgress(let job), .renewedLock(let job): .busyWithJob(job.name)
         case .acquiredLockAsPrimary, .promotedAfterAcquiringLock, .leading, .healthiestInLeaderRace: nil
-        default: .other("reports: \(logLine(for: situation.me))")
+        default: .other("reports: \(logLine(for: name))")
         }
-    }
-}
-
-extension Situation {
-    fileprivate func lag(behind peer: MemberName) -> ByteCount {
-        let theirs = facts.peers?.first { $0.name == peer }?.response?.position
-        return ownLSN.lag(behind: theirs ?? ownLSN)
     }
 }

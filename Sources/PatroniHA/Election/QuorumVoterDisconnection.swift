@@ -9,7 +9,7 @@ import PatroniClusterModel
 enum QuorumVoterDisconnection {
     /// Whether this member is a voter that is still receiving WAL and must disconnect.
     static func mustDisconnectFromFormerLeader(_ situation: Situation) -> Bool {
-        guard RaceComparison.usesQuorum(situation), situation.cluster?.sync.hasStandby(situation.me) == true,
+        guard isVoter(situation.me, situation),
             canDisconnectFromUpstream(situation),
             situation.runningServer?.isStreaming == true
         else { return false }
@@ -18,13 +18,20 @@ enum QuorumVoterDisconnection {
                 lessThan: situation.settings.primaryRaceBackoff, since: situation.ruleState.leaderLockFreeSince)
     }
 
-    /// Whether the voter's LSN can no longer change. The LSN of a member that runs Patroni is always treated as final,
-    /// because Patroni never disconnects from the former leader.
-    static func hasFinalLSN(_ voter: PeerStatus, _ situation: Situation) -> Bool {
-        guard voter.response?.isReceivingWAL == true, isStillWaitingForDisconnects(situation) else { return true }
+    /// Whether the candidate is a voter that has yet to disconnect. A member that runs Patroni never does.
+    static func isPending(for voter: Candidate, _ situation: Situation) -> Bool {
+        guard voter.isReceivingWAL, isVoter(voter.name, situation), isStillWaitingForDisconnects(situation) else {
+            return false
+        }
         let member =
             situation.cluster?.member(voter.name) ?? situation.observation.lastClusterWithLeader?.member(voter.name)
-        return member?.sealedFailoverStatus == nil
+        return member?.sealedFailoverStatus != nil
+    }
+
+    /// The quorum in `/sync` applies until a leader changes it, even if the replication mode has changed since.
+    private static func isVoter(_ name: MemberName, _ situation: Situation) -> Bool {
+        guard situation.settings.isSynchronous, let sync = situation.cluster?.sync else { return false }
+        return sync.hasStandby(name) && (situation.settings.synchronousMode == .quorum || sync.quorum != 0)
     }
 
     /// Whether the election is still waiting for voters to disconnect from the former leader. The wait has a time

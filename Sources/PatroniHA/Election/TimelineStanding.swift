@@ -16,11 +16,6 @@ extension Situation {
         return .olderTimeline(own: own, recorded: recorded)
     }
 
-    /// The reason not to promote this member if its timeline cannot be compared with the recorded one.
-    var unknownTimelineReason: Reason? {
-        timeline == nil ? requiredTimeline.map { .olderTimeline(own: nil, recorded: $0) } : nil
-    }
-
     /// Whether `pg_control` shows that this member has never reached the recorded timeline.
     package var isBehindRecordedTimeline: Bool {
         guard let recorded = requiredTimeline, let own = controlData?.newestTimeline else { return false }

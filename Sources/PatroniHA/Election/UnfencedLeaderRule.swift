@@ -14,16 +14,18 @@ enum UnfencedLeaderRule {
         """
     ) { situation in
         guard !situation.isPaused, !situation.isPrimary, !situation.isStandbyCluster,
-            !LeaderRace.isManualFailoverToSelf(situation), let leader = situation.observation.unfencedLeader,
+            !situation.isManualFailoverToSelf, let leader = situation.observation.unfencedLeader,
             leader.name != situation.me
         else { return nil }
         if let query = situation.pendingPeerQuery { return query }
-        if situation.facts.peers?.contains(where: { $0.name == leader.name && $0.response != nil }) == true {
+        // A primary that its agent reports is covered by the write deadline.
+        if situation.facts.peers?.contains(where: { $0.name == leader.name && ($0.isPrimary || !$0.mightBePrimary) })
+            == true
+        {
             return nil
         }
         let wait = Decision.endCycle(.formerLeaderRunsWithoutAgent(leader.name), again: .seconds(1))
         if situation.observation.isStreamingFromServerWithoutAgent { return wait }
-        if situation.cluster?.member(leader.name).map(hasResumedAsReplica) == true { return nil }
         guard leader.connectionURL != nil else { return nil }
         guard let isRunning = situation.facts.isFormerLeaderServerRunning else {
             return .fetch(.serverOfFormerLeader(leader.name))
@@ -32,13 +34,6 @@ enum UnfencedLeaderRule {
         let since = situation.ruleState.formerLeaderUnreachableSince
         return situation.hasElapsed(lessThan: situation.settings.retryTimeout, since: since)
             ? .endCycle(.confirmingFormerLeaderIsDown(leader.name), again: .seconds(1)) : nil
-    }
-
-    /// Whether the member key shows that the agent has left maintenance mode and that its server is not a primary. The
-    /// peer query cannot show this during crash recovery, because a member without an LSN counts as unreachable. The key
-    /// of a running replica is not accepted, because it might predate the promotion.
-    private static func hasResumedAsReplica(_ member: Member) -> Bool {
-        !member.isPaused && [.demoted, .replica, .uninitialized].contains(member.role) && member.state != .running
     }
 }
 

@@ -108,6 +108,9 @@ package struct DecisionCycle: Sendable, Hashable {
             Rules.firstMatchingVerdict(for: Situation(observation, ruleState, facts), in: tables)
             ?? RuleVerdict(decision: .endCycle(.followingNobody), ruleName: "turn/nothing-applies")
         if verdict.decision == .endCycle(.initializedCluster, again: .zero) { ruleState.endBootstrap() }
+        if case .endCycle(let reason, _) = verdict.decision, reason.isYielding {
+            ruleState.yieldingSince = ruleState.yieldingSince ?? observation.now
+        }
         return verdict
     }
 

@@ -75,6 +75,7 @@ extension Reason {
             the leader lock has this member's name (\"\(me)\"), but was acquired on another host or before a reboot; \
             waiting until the previous agent is known to be gone or its lease has ended
             """
+        case .cannotBePromoted(let obstacle): "not promoting because \(me) \(obstacle)"
         case .releasedUnverifiedLock(let obstacle):
             """
             releasing the leader lock instead of promoting: the lock has this member's name, but this agent did \

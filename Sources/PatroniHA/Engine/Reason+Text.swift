@@ -123,6 +123,7 @@ extension Reason {
             "\(notHealthiest): \(peer) has the same LSN and is in the preferred site \(site)"
         case .peerIsInUnaffectedPod(let peer):
             "\(notHealthiest): \(peer) has the same LSN, and this pod is terminating or its node is not ready"
+        case .formerLeaderHasReturned(let peer): "\(notHealthiest): the former leader \(peer) has returned with all WAL"
         case .peerHasLessToReplay(let peer): "\(notHealthiest): \(peer) has the same LSN and less WAL to replay"
         case .peerHasPriority(let peer, let theirs, let ours):
             """

@@ -51,6 +51,9 @@ package enum Reason: Sendable, Hashable, Codable {
     case formerLeaderRunsWithoutAgent(MemberName)
     case confirmingFormerLeaderIsDown(MemberName)
     case formerLeaderIsRecovering(MemberName)
+    case formerLeaderHasReturned(MemberName)
+    /// An obstacle that a member does not report about itself, such as being unreachable.
+    case cannotBePromoted(PromotionObstacle)
     case planUnreadable(String)
     case peerIsAhead(MemberName)
     case peerHasPriority(MemberName, theirs: Int, ours: Int)
@@ -297,7 +300,7 @@ package enum Reason: Sendable, Hashable, Codable {
             failoverRequestNeedsCandidate = "requestNeedsCandidate", failoverRequestStale = "requestStale"
         case noHealthyCandidate, failoverRequestFulfilled = "requestFulfilled", cycleStepLimitExceeded = "tooManySteps"
         case lacksWALInSwitchover, unconfirmedClone, preparingHandover, unfinishedRebuild, behindSource
-        case peerIsInUnaffectedPod, leavingDisruptedPod
+        case peerIsInUnaffectedPod, leavingDisruptedPod, formerLeaderHasReturned, cannotBePromoted
     }
     private enum LeavingDisruptedPodCodingKeys: String, CodingKey { case `for` }
     private enum AgentConnectionRejectedCodingKeys: String, CodingKey { case leader, _1 }

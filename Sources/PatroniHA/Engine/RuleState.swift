@@ -4,7 +4,7 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// The agent passes this value from one HA cycle to the next. Only the code in this file modifies it.
+/// The agent passes this value from one HA cycle to the next. ``Scope`` declares when its facts expire.
 package struct RuleState: Sendable, Hashable, Codable {
     /// The role that this member last published.
     package var role: MemberRole = .uninitialized
@@ -32,6 +32,8 @@ package struct RuleState: Sendable, Hashable, Codable {
     /// When the leader lock was first seen to be free. A rebuilt member counts from when its server runs, so that a long
     /// rebuild does not use up the time for which the member waits for others.
     package var leaderLockFreeSince: Moment?
+    /// When this member first yielded to a better candidate in the current election.
+    package var yieldingSince: Moment?
     /// The upstream that the replica was last configured with.
     package var configuredUpstream: FollowTarget?
     /// When the upstream of the running replica was last changed.
@@ -65,14 +67,19 @@ package struct RuleState: Sendable, Hashable, Codable {
     package private(set) var hasHeldLease: Bool?
     /// Whether a cancelled switchover might have stopped the primary, which must then be started again.
     package private(set) var isSwitchoverCancelled: Bool?
-    /// When this agent found the leader lock from before a reboot. It is nil once any member has become the primary.
-    package private(set) var recoveringAsLeaderSince: Moment?
+    /// Whether the primary was stopped only because the DCS was unreachable, and has not been started since.
+    var wasStoppedWithoutDCS: Bool?
+    /// Whether the primary was found dead after its lease had ended, as it is if the fencer has killed it.
+    var wasFenced: Bool?
+    /// When this agent found the leader lock from before a reboot, or its primary fenced. It is nil once any member has become the primary.
+    package internal(set) var recoveringAsLeaderSince: Moment?
     /// Since when every probe of a former leader that is not fenced has failed.
     package var formerLeaderUnreachableSince: Moment?
     /// Since when this leader's pod has been disrupted while another pod is not. A switchover request restarts the period.
     package private(set) var leadingInDisruptedPodSince: Moment?
     /// The database that the facts about the local WAL refer to.
-    private var systemIdentifier: SystemIdentifier?
+    var systemIdentifier: SystemIdentifier?
+    var wasStandbyCluster: Bool?
     private var wasPostgresRunning = false
     private var wasInMaintenanceMode = false
 
@@ -88,7 +95,8 @@ package struct RuleState: Sendable, Hashable, Codable {
         case hasSeenPostmaster = "hasRun", mayHavePromotionRequestFromPreviousAgent = "mayInheritPromotion",
             hasLockWithoutProofOfElection = "isLockUnverified", hasHeldLease, wasPostgresRunning = "wasRunning",
             wasInMaintenanceMode = "wasPaused", isSwitchoverCancelled, recoveringAsLeaderSince, systemIdentifier,
-            formerLeaderUnreachableSince, leadingInDisruptedPodSince
+            formerLeaderUnreachableSince, leadingInDisruptedPodSince, yieldingSince, wasStoppedWithoutDCS,
+            wasStandbyCluster, wasFenced
     }
 
     package init() {}
@@ -104,7 +112,7 @@ package struct RuleState: Sendable, Hashable, Codable {
 extension RuleState {
     /// Updates the state from an observation. The update is idempotent.
     package mutating func update(with observation: Observation) {
-        discardFactsOfReplacedData(observation.dataDirectory)
+        checkScopes(against: observation)
         if case .cluster(let cluster) = observation.dcs {
             recordLeader(of: cluster, observation)
             updateLockVerification(in: cluster, observation)
@@ -130,7 +138,7 @@ extension RuleState {
             recordOwnTimeline(server)
             recordLeaderStreamedFrom(server, observation)
             wasPostgresRunning = true
-            (crashedAt, isSwitchoverCancelled) = (nil, nil)
+            (crashedAt, isSwitchoverCancelled, wasFenced) = (nil, nil, nil)
             startFailure = nil
             startingSince = nil
             stoppedSince = nil
@@ -160,17 +168,7 @@ extension RuleState {
         if leaderLockFreeSince == nil || wasInMaintenanceMode || observation.isStreamingFromServerWithoutAgent {
             formerLeaderUnreachableSince = nil
         }
-        recoveringAsLeaderSince = RebootedLeaderRule.recoveryStart(observation, self)
-    }
-
-    /// An empty directory or another system identifier shows that the agent or an operator has replaced the data.
-    private mutating func discardFactsOfReplacedData(_ directory: DataDirectoryState) {
-        let previous = systemIdentifier
-        if case .initialized(let control) = directory { systemIdentifier = control.systemIdentifier }
-        if directory == .empty { systemIdentifier = nil }
-        guard previous != nil, previous != systemIdentifier else { return }
-        (ownTimeline, lastLeaderStreamedFrom, raceBackoffUntil, divergence) = (nil, nil, nil, .unchecked)
-        recoveringAsLeaderSince = nil
+        recoveringAsLeaderSince = recoveryStart(observation)
     }
 
     private mutating func samplePosition(_ position: LSN, _ observation: Observation) {
@@ -182,11 +180,17 @@ extension RuleState {
     private mutating func recordStopped(_ observation: Observation) {
         stoppedSince = stoppedSince ?? observation.now
         if wasPostgresRunning, observation.job == nil {
+            let hasLeaseEnded = hasHeldLease == true && !observation.lease.isValid(at: observation.now)
+            wasFenced = crashedAt == nil && role == .primary && hasLeaseEnded && !wasInMaintenanceMode ? true : nil
             crashedAt = crashedAt ?? observation.now
             // Check for divergence again, because a server that crashed might have stopped at any LSN.
             divergence = .unchecked
         }
         wasPostgresRunning = false
+        // If the lock has outlasted the outage, the primary is started as after a restart of the agent, without a promotion.
+        if wasStoppedWithoutDCS == true, !observation.settings.isPaused, !observation.settings.isStandbyCluster {
+            role = Situation(observation, self).holdsLeaderLock ? .primary : .demoted
+        }
         if observation.dataDirectory == .empty { role = .uninitialized } else { deriveRoleFromControlData(observation) }
     }
 
@@ -227,6 +231,9 @@ extension RuleState {
     private mutating func recordLeader(of cluster: Cluster, _ observation: Observation) {
         if observation.isUnconfirmedClone == true, observation.server.running == nil { leaderLockFreeSince = nil }
         leaderLockFreeSince = cluster.isLeaderLockFree ? leaderLockFreeSince ?? observation.now : nil
+        if !cluster.isLeaderLockFree, observation.sealedFailover.seal?.applies(to: cluster) != true {
+            yieldingSince = nil
+        }
         guard let leader = cluster.leader, leader.name != observation.me else { return }
         let seen = LeaderAndTimeline(leader: leader.name, timeline: cluster.timeline)
         // A new leader or a new timeline requires another divergence check (HA-138).
@@ -245,7 +252,7 @@ extension RuleState {
 
     /// Records that a job has started.
     package mutating func recordJobStart(_ job: Job, at now: Moment) {
-        isSwitchoverCancelled = nil
+        (isSwitchoverCancelled, wasStoppedWithoutDCS) = (nil, nil)
         if job == .promote || job == .start(.primary) { hasLockWithoutProofOfElection = nil }
         switch job {
         case .bootstrap, .bootstrapStandbyLeader: bootstrap = .running
@@ -285,9 +292,9 @@ extension RuleState {
         case .clone, .reinitialize, .reinitializeFromLeader:
             cloneFailure = failureRecord
             cloneJobAwaitingFirstStart = outcome == .succeeded ? job : nil
+            // After a failed clone, the old data might still exist.
+            if outcome == .succeeded { discardFacts(about: .dataCopy) }
             divergence = outcome == .succeeded ? .none : .unchecked
-            // After a failed clone, the old data might still exist, so the record of this member's timeline is kept.
-            if outcome == .succeeded { ownTimeline = nil }
             wasPostgresRunning = false
             crashedAt = nil
             slotsCopiedAt = nil
@@ -301,7 +308,9 @@ extension RuleState {
             if failure != nil { raceBackoffUntil = now + settings.ttl }
             if outcome == .succeeded { role = .primary }
         case .prepareHandover: break
-        case .demote: recordDemotionEnd(outcome, at: now)
+        case .demote(let mode):
+            wasStoppedWithoutDCS = mode == .withoutDCS && role == .primary && outcome == .succeeded ? true : nil
+            recordDemotionEnd(outcome, at: now)
         case .checkDivergence:
             if case .divergenceChecked(let found) = outcome { divergence = found }
             if let failure { divergence = .comparisonFailed(failure) }
@@ -316,7 +325,7 @@ extension RuleState {
             crashedAt = nil
             // After a failed upgrade or restore, the old database remains the primary.
             role = .primary
-            if outcome == .succeeded { ownTimeline = nil }
+            if outcome == .succeeded { discardFacts(about: .dataCopy) }
         case .rewind:
             wasPostgresRunning = false
             slotsCopiedAt = nil

@@ -57,7 +57,7 @@ extension Situation {
     /// Whether `/sync` names this member as the most recent leader. `/sync` can be newer than the timeline history in
     /// the DCS. For example, an operator can promote a member that is on an older timeline, and that member can fail
     /// before it updates the history.
-    package var isLeaderInSyncKey: Bool { promotionEligibility.isLeaderInSyncKey(me) }
+    package var isLeaderInSyncKey: Bool { settings.isSynchronous && cluster?.sync.leader?.matches(me) == true }
 
     /// Whether the leader lock has been free for less than `span`.
     func hasLeaderLockBeenFree(forLessThan span: Duration) -> Bool {
@@ -136,26 +136,12 @@ extension Situation {
         moment.map { observation.now - $0 < span } ?? false
     }
 
+    /// Returns the time until `span` has passed since `moment`, or nil if it has passed or there is no such moment.
+    func remaining(of span: Duration, since moment: Moment?) -> Duration? {
+        guard let moment, observation.now < moment + span else { return nil }
+        return moment + span - observation.now
+    }
+
     /// The decision to query the other members, or nil if they have been queried in this cycle or there are none.
     var pendingPeerQuery: Decision? { facts.peers == nil && !otherMembers.isEmpty ? .fetch(.statusOfPeers) : nil }
-
-    /// Returns `decision` if another member could be promoted, and nil otherwise. If the other members have not been
-    /// queried yet, returns a decision to query them.
-    func decideIfFailoverIsPossible(_ decision: @autoclosure () -> Decision?) -> Decision? {
-        guard let peers = facts.peers else { return pendingPeerQuery }
-        return peers.contains(where: canWinElection) ? decision() : nil
-    }
-
-    func canWinElection(_ peer: PeerStatus) -> Bool {
-        canBecomeNextLeader(peer.name) && promotionEligibility.electionObstacle(for: peer) == nil
-    }
-
-    /// Whether the member can become the next leader. With synchronous replication, only a synchronous standby can
-    /// (HA-093).
-    private func canBecomeNextLeader(_ name: MemberName) -> Bool {
-        guard settings.isSynchronous, settings.synchronousMode == .on, let sync = cluster?.sync, !sync.isEmpty else {
-            return true
-        }
-        return sync.hasStandby(name)
-    }
 }

@@ -27,42 +27,36 @@ enum DisruptedPodRules {
             ) { situation in
                 let candidates = candidates(situation)
                 if candidates.isEmpty { return nil }
-                guard let peers = situation.facts.peers else { return .fetch(.statusOfPeers) }
-                return candidates.first { member in
-                    peers.contains { $0.name == member.name && situation.promotionObstacle(for: $0) == nil }
+                if let query = situation.pendingPeerQuery { return query }
+                let election = situation.electionWithoutThisLeader().afterCatchingUp
+                return election.ranking.first {
+                    candidates.contains($0.name)
+                        && situation.electionWithoutThisLeader().handoverObstacle(of: $0.name) == nil
                 }
                 .map { .act(.requestSwitchover(to: $0.name), because: .leavingDisruptedPod(for: $0.name)) }
             }
         ])
 
-    /// Returns the streaming replicas in unaffected pods, in the order of an election between equal LSNs.
-    private static func candidates(_ situation: Situation) -> [Member] {
-        let preference = SitePreference(current: situation.observation.site)
-        func rank(_ member: Member) -> (Int, Int) { (preference.rank(of: member.site), member.tags.failoverPriority) }
-        return (situation.cluster?.members ?? []).filter {
+    /// Returns the streaming replicas in unaffected pods.
+    private static func candidates(_ situation: Situation) -> [MemberName] {
+        (situation.cluster?.members ?? []).filter {
             !$0.isPodDisrupted && $0.replicationState == "streaming"
                 && situation.promotionEligibility.promotionObstacle(for: $0.name, tags: $0.tags) == nil
-        }.sorted { rank($0) > rank($1) }
+        }.map(\.name)
     }
 }
 
 extension Situation {
-    /// Whether an election prefers other members to this one because of the state of its pod.
-    func avoidsPod(of name: MemberName) -> Bool {
-        cluster?.member(name)?.isPodDisrupted == true && cluster?.members.lastToStop != name
-    }
-
     /// Whether this replica can replace a primary in failsafe mode whose pod no longer counts as a member. That primary
     /// cannot read a switchover request, so only the end of failsafe mode makes it step down.
     func canReplacePrimaryInLostPod(_ primary: MemberName) -> Bool {
         guard let cluster, let own = cluster.member(me), own.pod != nil, !own.isPodDisrupted,
             !cluster.hasMember(primary),
             isLeaderLockFree, !isPaused, observation.dcsRollback == nil, runningServer?.isStreaming == true,
-            isEligibleForPromotion, watchdogProblem == nil, observation.isUnconfirmedClone != true,
-            observation.backupReplayTarget == nil, cluster.unreadablePlanKey == nil,
-            !promotionEligibility.isMissingFromFailsafeKey(me)
+            observation.backupReplayTarget == nil, case let election = election,
+            election.obstacle(of: election.own) == nil
         else { return false }
-        if usesSynchronousReplication { return !isMissingFromSyncKey }
+        if election.sync != nil { return !isMissingFromSyncKey }
         guard let end = observation.failsafe.promise?.leaderSlotLSNs?[primary.slotName] else { return false }
         return ownLSN.lag(behind: end) <= settings.maximumLagOnFailover
     }

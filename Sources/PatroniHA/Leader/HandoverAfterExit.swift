@@ -85,16 +85,15 @@ struct HandoverAfterExit: Sendable, Hashable {
 
     private var isSynchronous: Bool { settings.isSynchronous && !cluster.sync.isEmpty }
 
-    /// The LSN of a candidate that has every synchronous commit. With quorum commit, more than `quorum` standbys,
-    /// including the candidate, must be at or behind that LSN.
+    /// The highest LSN of a candidate that has every synchronous commit.
     private var synchronousCandidatePosition: LSN? {
         guard isSynchronous else { return nil }
-        let standbys = peers.filter { cluster.sync.hasStandby($0.name) && $0.response?.isUnconfirmedClone != true }
-        let positions = standbys.compactMap(\.response?.position)
-        let best = candidates.first(among: standbys.sorted { $0.positionOrZero > $1.positionOrZero }) { position in
-            positions.count { $0 <= position } > cluster.sync.quorum
-        }
-        return standbys.first { $0.name == best }?.response?.position
+        let election = Election(withoutLeaderOf: cluster, settings, replicas: peers)
+        return peers.filter { peer in
+            guard let candidate = election[peer.name], cluster.sync.hasStandby(peer.name) else { return false }
+            return election.missingListing(of: candidate) == nil && election.missingVotes(of: candidate) == nil
+                && candidates.first(among: [peer]) { _ in true } != nil
+        }.compactMap(\.server.position).max()
     }
 
     /// A member that is unreachable from here can still reach the DCS, so only its own published state rules it out.
@@ -112,8 +111,4 @@ struct HandoverAfterExit: Sendable, Hashable {
         checkpoint.map { candidates.shortfall(upTo: $0.location) }
             ?? "PostgreSQL stopped without a shutdown checkpoint, after a crash or a shutdown timeout (see the leader's log)"
     }
-}
-
-extension PeerStatus {
-    fileprivate var positionOrZero: LSN { response?.position ?? .zero }
 }

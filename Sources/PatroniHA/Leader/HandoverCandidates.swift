@@ -27,12 +27,13 @@ package struct HandoverCandidates: Sendable, Hashable {
     /// Whether a candidate is ready only while no query blocks its replay. Once the primary has stopped, the promotion
     /// terminates such queries instead.
     package var requiresReplay = false
-    private let eligibility: PromotionEligibility
+    private let cluster: Cluster
+    private let settings: ClusterSettings
     private var receptions: [MemberName: Reception] = [:]
 
     package init(leader: MemberName, cluster: Cluster, settings: ClusterSettings) {
         let eligibility = PromotionEligibility(cluster, settings)
-        self.eligibility = eligibility
+        (self.cluster, self.settings) = (cluster, settings)
         replicas = cluster.members.filter { $0.name != leader && $0.apiURL != nil }
         members = replicas.filter { member in
             cluster.failover?.acceptsSite(of: member) != false
@@ -54,7 +55,7 @@ package struct HandoverCandidates: Sendable, Hashable {
 
     /// Returns the first candidate that is ready for promotion and whose LSN satisfies `isSufficient`.
     package func first(among peers: [PeerStatus], where isSufficient: (LSN) -> Bool) -> MemberName? {
-        peers.first { isReady($0) && $0.response?.position.map(isSufficient) == true }?.name
+        peers.first { isReady($0) && $0.server.position.map(isSufficient) == true }?.name
     }
 
     /// Records the members' LSNs. The first record of a member counts as progress.
@@ -115,10 +116,13 @@ package struct HandoverCandidates: Sendable, Hashable {
         }.joined(separator: "; ")
     }
 
+    private func election(among peers: [PeerStatus]) -> Election {
+        Election(withoutLeaderOf: cluster, settings, replicas: peers, request: cluster.failover)
+    }
+
     private func isReady(_ peer: PeerStatus) -> Bool {
-        guard members.contains(where: { $0.name == peer.name }), let response = peer.response else { return false }
-        return response.isInRecovery && eligibility.permanentPromotionObstacle(for: peer) == nil
-            && eligibility.timelineObstacle(for: response.timeline) == nil && !isReplayBlocked(peer)
+        members.contains { $0.name == peer.name } && !peer.isPrimary && !isReplayBlocked(peer)
+            && election(among: [peer]).readinessObstacle(of: peer.name) == nil
     }
 
     private func isReplayBlocked(_ peer: PeerStatus) -> Bool {

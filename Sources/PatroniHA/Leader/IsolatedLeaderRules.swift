@@ -37,13 +37,7 @@ enum IsolatedLeaderRules {
                     member.sealedFailoverStatus?.unreachableLeader == situation.me
                         && cluster.sync.hasStandby(member.name)
                 }
-                let hasSuccessor = missing.contains { standby in
-                    standby.isEligibleForPromotion
-                        && cluster.canCommit(afterPromoting: standby.name, situation.settings) {
-                            $0.sealedFailoverStatus?.unreachableLeader == situation.me
-                        }
-                }
-                guard missing.count > cluster.sync.quorum, hasSuccessor else { return nil }
+                guard hasSuccessor(among: missing, situation) else { return nil }
                 return .act(
                     .startJob(.demote(.immediate)), because: .demotingBecauseUnreachable(by: missing.map(\.name)))
             },
@@ -60,7 +54,7 @@ enum IsolatedLeaderRules {
                 else { return nil }
                 let others = cluster.members.filter { $0.name != situation.me }
                 guard others.allSatisfy({ $0.sealedFailoverStatus?.unreachableLeader == situation.me }),
-                    others.contains(where: { canBeSuccessor($0, situation) })
+                    hasSuccessor(among: others.filter { $0.timeline == situation.timeline }, situation)
                 else { return nil }
                 return .act(
                     .startJob(.demote(.immediate)), because: .demotingBecauseUnreachable(by: others.map(\.name)))
@@ -95,9 +89,13 @@ enum IsolatedLeaderRules {
             ? cluster.memberThatReplaced(leader: situation.me, in: TakeoverList(cluster.sync)) : nil
     }
 
-    private static func canBeSuccessor(_ member: Member, _ situation: Situation) -> Bool {
-        guard member.isEligibleForPromotion, member.timeline == situation.timeline, let position = member.position
-        else { return false }
-        return position.lag(behind: situation.ownLSN) <= situation.settings.maximumLagOnFailover
+    /// The leader cannot query the members, so the election uses their member keys.
+    private static func hasSuccessor(among members: [Member], _ situation: Situation) -> Bool {
+        guard let cluster = situation.cluster else { return false }
+        var election = Election(
+            withoutLeaderOf: cluster, situation.settings, replicas: members.map(PeerStatus.init(publishedBy:)))
+        election.requireCommits(without: situation.me, cluster, situation.settings)
+        if !situation.settings.isSynchronous { election.required.leaderLSN = situation.ownLSN }
+        return election.winner != nil
     }
 }

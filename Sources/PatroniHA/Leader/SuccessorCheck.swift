@@ -5,28 +5,27 @@ import PatroniClusterModel
 /// The properties need the facts `peers` and `storageOfPeers`, and are false without the former.
 extension Situation {
     package var runningReplicas: [PeerStatus] {
-        (facts.peers ?? []).filter { $0.response?.position != nil && $0.response?.isInRecovery == true }
+        (facts.peers ?? []).filter { if case .replica = $0.server { true } else { false } }
     }
 
-    /// Whether a replica can win the election, and its storage is not known to have stalled. This is enough if Patroni
+    /// Returns `decision` if the election would have a winner without this member, or the query that this requires.
+    func decideIfFailoverIsPossible(_ decision: @autoclosure () -> Decision?) -> Decision? {
+        guard facts.peers != nil else { return pendingPeerQuery }
+        return electionWithoutThisLeader().winner == nil ? nil : decision()
+    }
+
+    /// Whether the election would have a winner whose storage is not known to have stalled. This is enough if Patroni
     /// would also lose the lock, or if an operator has requested the failover.
     var hasPossibleSuccessor: Bool {
-        runningReplicas.contains { canWinElection($0) && facts.storageOfPeers?[$0.name] != false }
+        electionWithoutThisLeader().ranking.contains { facts.storageOfPeers?[$0.name] != false }
     }
 
-    /// Whether a replica can win the election and then commit. Members can share their storage, so only replicas that have
+    /// Whether the election would have a winner that can commit. Members can share their storage, so only replicas that have
     /// just completed a write count as candidates, as voters and as the successor's synchronous standby.
     var hasBetterSuccessor: Bool {
-        guard let cluster else { return false }
-        let working = runningReplicas.filter { facts.storageOfPeers?[$0.name] == true }
-        let voters = working.filter { cluster.sync.hasStandby($0.name) && $0.response?.isUnconfirmedClone != true }
-        return (settings.isSynchronous ? voters : working).contains { candidate in
-            let votes = voters.count { $0.response?.position ?? .zero <= candidate.response?.position ?? .zero }
-            return canWinElection(candidate) && (!settings.isSynchronous || votes > cluster.sync.quorum)
-                && cluster.canCommit(afterPromoting: candidate.name, settings) { member in
-                    working.contains { $0.name == member.name }
-                }
-        }
+        let election = electionWithoutThisLeader { facts.storageOfPeers?[$0.name] == true }
+        guard let cluster, let winner = election.winner else { return false }
+        return cluster.canCommit(afterPromoting: winner, settings) { election[$0.name]?.isReplica == true }
     }
 
     /// Whether an operator has requested a failover to another member.
@@ -36,9 +35,8 @@ extension Situation {
 
     /// Returns `decision` if the candidate of the failover request can be promoted, or the query that this requires.
     func decideIfRequestedCandidateCanTakeOver(_ decision: Decision) -> Decision? {
-        guard let peers = facts.peers else { return pendingPeerQuery }
-        return peers.contains { $0.name == failoverRequest?.candidate && promotionObstacle(for: $0) == nil }
-            ? decision : nil
+        guard facts.peers != nil, let candidate = failoverRequest?.candidate else { return pendingPeerQuery }
+        return electionWithoutThisLeader().handoverObstacle(of: candidate) == nil ? decision : nil
     }
 
     /// Whether a leader should abandon a shutdown during which its storage or its server has stalled for `ttl`. The lock of an

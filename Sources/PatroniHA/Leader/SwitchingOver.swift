@@ -156,24 +156,9 @@ enum SwitchingOver {
 
     /// Returns each candidate's obstacle, which is nil if the candidate can be promoted.
     private static func promotionObstaclesByCandidate(_ situation: Situation) -> [MemberName: PromotionObstacle?] {
-        let names = Set(candidates(situation).map(\.name))
-        var found: [MemberName: PromotionObstacle?] = [:]
-        for peer in situation.facts.peers ?? [] where names.contains(peer.name) {
-            found.updateValue(
-                situation.promotionObstacle(for: peer) ?? obstacleIfTooFewVoters(situation), forKey: peer.name)
+        let election = situation.electionWithoutThisLeader()
+        return candidates(situation).reduce(into: [:]) { found, member in
+            found.updateValue(election.handoverObstacle(of: member.name), forKey: member.name)
         }
-        return found
-    }
-
-    /// For a switchover with quorum commit, returns an obstacle if too few voters are reachable to win the election.
-    /// The candidate counts as a voter.
-    private static func obstacleIfTooFewVoters(_ situation: Situation) -> PromotionObstacle? {
-        guard situation.failoverRequest?.isSwitchover == true, RaceComparison.usesQuorum(situation),
-            let sync = situation.cluster?.sync
-        else {
-            return nil
-        }
-        let voters = (situation.facts.peers ?? []).count { sync.hasStandby($0.name) && $0.response?.position != nil }
-        return voters > sync.quorum ? nil : .tooFewVotes(voters, needed: sync.quorum + 1)
     }
 }

@@ -16,7 +16,7 @@ enum UnverifiedLeaderLockRules {
             situation.ruleState.hasLockWithoutProofOfElection == true && situation.facts.lockRenewal == .held
                 && situation.job == nil
                 && !situation.isPaused
-                && !LeaderRace.isManualFailoverToSelf(situation)
+                && !situation.isManualFailoverToSelf
                 && (situation.server == .stopped || situation.runningServer?.standby != nil)
         },
         [
@@ -53,36 +53,15 @@ enum UnverifiedLeaderLockRules {
             },
         ])
 
-    /// Returns the reason why this member would lose an election, or nil. The failover priorities and sites of other
-    /// members are ignored, because they are not a reason to change the leader.
+    /// Returns the reason why this member would lose an election, or nil. Preferences are no reason to change the leader.
+    /// The lag limit and the recorded timeline do not apply here, because the lock might come from a manual failover.
     private static func reasonToLoseElection(_ situation: Situation) -> PromotionObstacle? {
         guard situation.runningServer != nil else { return obstacleIfPeerHasNewerTimeline(situation) }
-        if situation.isMissingFromSyncKey, situation.settings.synchronousMode == .on { return .notSynchronous }
-        if situation.isOutrankedClone { return .notSynchronous }
-        let situation = ignoringIncompleteRecords(situation)
-        let decisions =
-            ([UnrecordedPeerTimelineCheck.rule] + RaceComparison.peerComparisonRules).map { $0.decide(situation) }
-            + [RaceComparison.waitDecisionIfTooFewVotes(situation)]
-        for case .endCycle(let reason, _)? in decisions {
-            if case .peerHasPriority = reason { continue }
-            if case .peerIsInPreferredSite = reason { continue }
-            return reason.promotionObstacle(in: situation)
-        }
-        return nil
-    }
-
-    /// A crashed primary's WAL can end inside a record. Its own LSN excludes that record, but the received LSN of its
-    /// replicas includes it. Such a replica has replayed exactly what the rebooted leader has.
-    private static func ignoringIncompleteRecords(_ situation: Situation) -> Situation {
-        guard situation.isReturningLeader else { return situation }
-        var facts = situation.facts
-        facts.peers = facts.peers?.map { peer in
-            guard peer.response?.replayedPosition == situation.ownLSN else { return peer }
-            var peer = peer
-            peer.response?.position = situation.ownLSN
-            return peer
-        }
-        return Situation(situation.observation, situation.ruleState, facts)
+        var election = Election(
+            situation, situation.cluster ?? Cluster(), peers: situation.facts.peers ?? [], request: nil)
+        (election.own.obstacle, election.own.isExemptFromLagLimit) = (nil, true)
+        (election.waitsForPreferences, election.required.allowsOlderTimeline) = (false, true)
+        return election.reason(against: election.own)?.promotionObstacle(of: situation.me, in: election)
     }
 
     /// Returns an obstacle if another member has a newer timeline, which means that this member was replaced as the
@@ -98,36 +77,5 @@ enum UnverifiedLeaderLockRules {
     private static func decisionToReleaseLock(_ situation: Situation, because reason: Reason) -> Decision {
         situation.hasPerformed(.releaseLeaderLock)
             ? .endCycle(reason, again: .milliseconds(100)) : .act(.releaseLeaderLock, because: reason)
-    }
-}
-
-/// Keeps this member out of the election if a peer is ahead on a timeline that the DCS does not record. The rule is
-/// needed for an agent that started after a DCS restore, because such an agent has no earlier reads that would reveal
-/// the restore.
-enum UnrecordedPeerTimelineCheck {
-    static let rule = Rule(
-        "unrecorded-timeline",
-        """
-        This member is not promoted if another member is on a newer timeline than the DCS has recorded, provided that \
-        the other member is a primary or has more WAL. The newer timeline shows that the /sync key is out of date.
-        """
-    ) { situation in
-        guard situation.settings.isSynchronous, !situation.isStandbyCluster, let cluster = situation.cluster,
-            !cluster.sync.isEmpty,
-            let peers = situation.facts.peers
-        else { return nil }
-        let better = peers.first { peer in
-            guard let response = peer.response, response.systemIdentifier == situation.systemIdentifier,
-                let timeline = response.timeline, timeline > cluster.newestTimeline
-            else { return false }
-            // This member has already replaced that timeline. The peer lets it win, even if the peer has more WAL.
-            if response.isInRecovery, situation.observation.lastTimelineSwitch?.timeline == timeline { return false }
-            // The members of a promoted standby cluster can all be streaming a newer timeline from the remote primary.
-            let isFollowingSameTimeline =
-                timeline == situation.timeline
-                && RaceComparison.isSlightlyBehindWhileStreaming(situation, comparedTo: peer)
-            return !response.isInRecovery || response.position ?? .zero > situation.ownLSN && !isFollowingSameTimeline
-        }
-        return better.map { .endCycle($0.reasonToLetPeerWinElection, again: .seconds(1)) }
     }
 }

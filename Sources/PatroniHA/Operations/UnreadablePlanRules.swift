@@ -18,7 +18,7 @@ enum UnreadablePlanRules {
                 let hasLeaderFailed =
                     situation.isLeaderLockFree
                     || situation.observation.sealedFailover.unreachableLeader == situation.leader
-                guard hasLeaderFailed, !LeaderRace.isManualFailoverToSelf(situation),
+                guard hasLeaderFailed, !situation.isManualFailoverToSelf,
                     let key = situation.cluster?.unreadablePlanKey
                 else { return nil }
                 return .endCycle(.planUnreadable(key), again: .seconds(1))

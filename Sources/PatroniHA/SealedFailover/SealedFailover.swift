@@ -24,7 +24,7 @@ enum SealedFailover {
         failover, replicas stop receiving WAL from the leader (they seal), and one of them takes over without waiting \
         for the lock to expire.
         """,
-        when: applies, takeoverOutcomeRules + sealingRules + eligibilityRules + asynchronousRules + synchronousRules)
+        when: applies, takeoverOutcomeRules + sealingRules + electionRules)
 
     private static func applies(_ situation: Situation) -> Bool {
         guard let cluster = situation.cluster, let leader = situation.leader,
@@ -196,7 +196,8 @@ enum SealedFailover {
         },
     ]
 
-    private static let eligibilityRules: [Rule] = [
+    /// The steps of ``Election/reason(against:)`` for this member.
+    private static let electionRules: [Rule] = [
         Rule(
             "maintenance",
             "If maintenance mode was enabled during a sealed failover (fast failover), this member does not take over."
@@ -204,136 +205,71 @@ enum SealedFailover {
             guard situation.isPaused, let leader = situation.leader else { return nil }
             return .endCycle(.leaderUnreachable(leader), again: .seconds(1))
         },
-        Rule(
-            "too-few-seals",
-            """
-            If too few synchronous standbys have stopped receiving WAL from the unreachable leader, the agent waits, \
-            because the remaining standbys could still confirm a commit.
-            """
-        ) { situation in
-            guard let quorum = situation.takeoverList?.quorum else { return nil }
-            let count = sealedStandbys(situation).count + 1
-            return count > quorum
-                ? nil : .endCycle(.tooFewSealedStandbys(count, needed: quorum + 1), again: .milliseconds(200))
-        },
-        Rule(
-            "not-allowed",
-            "If this member is tagged nofailover, it is not promoted in a sealed (fast) failover (HA-089)."
-        ) { situation in
-            situation.isEligibleForPromotion ? nil : .endCycle(.taggedNoFailover, again: .seconds(1))
-        },
-        Rule(
-            "without-watchdog",
-            "If a watchdog is required but unusable, this member is not promoted in a sealed (fast) failover (HA-091)."
-        ) { situation in
-            situation.watchdogProblem.map { .endCycle(.watchdogUnusable($0), again: .seconds(1)) }
-        },
-        Rule(
-            "cannot-commit",
-            """
-            In strict mode, this member takes over early only if a replica that could confirm its commits has also \
-            reported the leader as unreachable.
-            """
-        ) { situation in
-            guard let leader = situation.leader, let cluster = situation.cluster else { return nil }
-            return cluster.canCommit(afterPromoting: situation.me, situation.settings) {
-                $0.sealedFailoverStatus?.unreachableLeader == leader
-            } ? nil : .endCycle(.couldNotCommitAfterTakeover, again: .milliseconds(100))
-        },
-        Rule(
-            "backing-off",
-            """
-            If this member's last promotion has just failed, the member leaves the takeover to another member \
-            (HA-085).
-            """
-        ) {
-            situation in
-            guard let until = situation.ruleState.raceBackoffUntil, situation.observation.now < until else {
-                return nil
-            }
-            return .endCycle(
-                .backingOffAfterFailedPromotion, again: min(.seconds(1), until - situation.observation.now))
-        },
-        Rule(
-            "older-timeline",
-            """
-            This member is not promoted in a sealed (fast) failover if its timeline is older than the cluster's \
-            timeline or has diverged from it (HA-097).
-            """
-        ) { situation in
-            (situation.outdatedTimelineReason ?? situation.unknownTimelineReason).map {
-                .endCycle($0, again: .seconds(1))
-            }
-        },
-    ]
-
-    /// Rules for asynchronous replication, where the most advanced reachable replica takes over.
-    private static let asynchronousRules: [Rule] = [
-        Rule(
-            "too-far-behind",
-            """
-            With asynchronous replication, this member is not promoted in a sealed failover (fast failover) if its \
-            replication lag exceeds maximum_lag_on_failover.
-            """
-        ) {
-            situation in
-            let lag = situation.ownLSN.lag(behind: situation.cluster?.status.leaderLSN ?? .zero)
-            guard situation.takeoverList?.key == .successors, lag > situation.settings.maximumLagOnFailover else {
-                return nil
-            }
-            return .endCycle(.tooFarBehind(lag), again: .seconds(1))
-        },
+        ElectionSteps.eligibility(in: election),
         Rule(
             "compare-with-the-others",
             """
             With asynchronous replication, the agent queries the other members before a sealed failover (fast \
-            failover). This member does not take over if another member is a primary or has more WAL. At the same LSN, \
-            a member in the leader's site wins, and then the higher failover priority.
-            """
-        ) {
-            situation in
-            guard situation.takeoverList?.key == .successors else { return nil }
-            return RaceComparison.peerComparisonRules.lazy.compactMap { $0.decide(situation) }.first
-        },
-        Rule(
-            "succeed",
-            """
-            With asynchronous replication, this member takes over if no reachable replica has more WAL. The agent \
-            records the takeover by writing this member as the leader to the /successors key in the DCS.
+            failover), because one that has not sealed might have more WAL.
             """
         ) { situation in
-            situation.takeoverList?.key == .successors
-                ? .act(.takeOverInSealedFailover, because: .takingOverAsMostAdvancedReplica) : nil
+            situation.takeoverList?.key == .successors ? situation.pendingPeerQuery : nil
         },
-    ]
-
-    private static let synchronousRules: [Rule] = [
+        ElectionSteps.writeDeadline(in: election),
+        ElectionSteps.requiredPosition(in: election),
+        ElectionSteps.rivalWithMoreWAL(in: election),
         Rule(
-            "another-is-ahead",
+            "too-few-seals",
             """
-            If another synchronous standby in the sealed failover has more WAL, this member lets that standby take \
-            over. Ties are decided by site, by failover priority, by the WAL left to replay and then by member name.
+            The agent waits until enough synchronous standbys have stopped receiving WAL from the unreachable leader, and \
+            are at or behind this member's LSN. Otherwise the remaining standbys could have confirmed a commit that this \
+            member lacks.
             """
-        ) {
-            situation in
-            sealedStandbys(situation).first { isBetterCandidate($0, situation) }
-                .map { .endCycle(.yieldingTakeover(to: $0.name), again: .milliseconds(200)) }
+        ) { situation in
+            let election = election(situation)
+            guard case .tooFewVotes(let votes, let quorum)? = election.missingVotes(of: election.own) else {
+                return nil
+            }
+            return .endCycle(.tooFewSealedStandbys(votes + 1, needed: quorum + 1), again: .milliseconds(200))
         },
+        ElectionSteps.preferredRival(in: election),
         Rule(
             "take-over",
             """
-            This member takes over if enough synchronous standbys have stopped receiving WAL and it has the most WAL \
-            among them. It then has every acknowledged commit. The agent records the takeover by writing this member \
-            as the leader to the /sync key.
+            If this member qualifies and has no better candidate to wait for, it takes over. The agent records the \
+            takeover by writing this member as the leader to the /sync key, or with asynchronous replication to the \
+            /successors key.
             """
         ) { situation in
-            guard let sync = situation.cluster?.sync else { return nil }
-            let members = (sealedStandbys(situation).map(\.name) + [situation.me]).sorted()
+            guard let list = situation.takeoverList, list.key == .sync else {
+                return .act(.takeOverInSealedFailover, because: .takingOverAsMostAdvancedReplica)
+            }
+            let members = election(situation).candidates.map(\.name).sorted()
             return .act(
                 .takeOverInSealedFailover,
-                because: .takingOverWithEnoughSealedStandbys(members, needed: sync.quorum + 1))
+                because: .takingOverWithEnoughSealedStandbys(members, needed: list.quorum + 1))
         },
     ]
+
+    /// With synchronous replication, the candidates are the standbys that have sealed on the current version of `/sync`, with
+    /// the LSNs in their member keys. An operator's request is left to the next leader.
+    @Sendable private static func election(_ situation: Situation) -> Election {
+        let cluster = situation.cluster ?? Cluster()
+        let isSynchronous = situation.takeoverList?.key == .sync
+        let sealed = cluster.members.filter {
+            $0.name != situation.me && $0.hasSealed(on: cluster.sync.version) && cluster.sync.hasStandby($0.name)
+        }
+        let peers = isSynchronous ? sealed.map(PeerStatus.init(publishedBy:)) : situation.facts.peers ?? []
+        var election = Election(situation, cluster, peers: peers, request: nil)
+        (election.required.requiresKnownTimeline, election.required.allowsOlderTimeline) = (true, false)
+        for index in election.candidates.indices where isSynchronous {
+            // The seals prove that the WAL which the leader has reported beyond them was never acknowledged.
+            election.candidates[index].isExemptFromLagLimit = true
+            (election.candidates[index].hasSealed, election.candidates[index].hasFinalLSN) = (true, true)
+        }
+        if let leader = situation.leader { election.requireCommits(without: leader, cluster, situation.settings) }
+        return election
+    }
 
     /// Returns the other members that have not reported the leader as unreachable and might still be able to reach it.
     private static func membersPossiblyReachingLeader(_ situation: Situation) -> [MemberName] {
@@ -343,37 +279,17 @@ enum SealedFailover {
                 && member.sealedFailoverStatus?.unreachableLeader != leader
         }.map(\.name)
     }
+}
 
-    /// Returns the other synchronous standbys that have sealed (stopped receiving WAL from the leader) on the current
-    /// version of `/sync`.
-    ///
-    /// A standby that is ahead but can never be promoted is left out. If the rest are enough for a takeover, its
-    /// additional WAL was not acknowledged.
-    private static func sealedStandbys(_ situation: Situation) -> [Member] {
-        guard let cluster = situation.cluster, let version = cluster.sync.version else { return [] }
-        return cluster.members.filter { member in
-            member.name != situation.me && member.hasSealed(on: version) && cluster.sync.hasStandby(member.name)
-                && (member.isEligibleForPromotion || member.timeline != situation.timeline
-                    || member.position ?? .zero <= situation.ownLSN)
+extension Election {
+    /// Disqualifies the candidates that could not commit. In strict mode, that needs another replica that has also reported
+    /// `leader` as unreachable.
+    mutating func requireCommits(without leader: MemberName, _ cluster: Cluster, _ settings: ClusterSettings) {
+        for (index, candidate) in candidates.enumerated() where candidate.obstacle == nil {
+            let canCommit = cluster.canCommit(afterPromoting: candidate.name, settings) {
+                $0.sealedFailoverStatus?.unreachableLeader == leader
+            }
+            if !canCommit { candidates[index].obstacle = .couldNotCommitAfterTakeover }
         }
-    }
-
-    /// Whether the other member is a better candidate than this one.
-    private static func isBetterCandidate(_ other: Member, _ situation: Situation) -> Bool {
-        let (theirs, own) = (other.timeline ?? Timeline(1), situation.timeline ?? Timeline(1))
-        if theirs != own { return theirs > own }
-        let position = other.position ?? .zero
-        if position != situation.ownLSN { return position > situation.ownLSN }
-        guard other.isEligibleForPromotion else { return false }
-        let preference = SitePreference(current: situation.cluster?.status.currentSite)
-        let (rank, ownRank) = (preference.rank(of: other.site), preference.rank(of: situation.observation.site))
-        if rank != ownRank { return rank > ownRank }
-        let (priority, ours) = (other.tags.failoverPriority, situation.observation.tags.failoverPriority)
-        if priority != ours { return priority > ours }
-        // A published backlog is never smaller than the current one, so two members never wait for each other.
-        let backlog = situation.replayBacklog(ofMemberThatReplayed: other.replayedPosition)
-        let isCompared = sealedStandbys(situation).allSatisfy { $0.sealedFailoverStatus?.comparesReplay == true }
-        return isCompared && backlog != situation.replayBacklog
-            ? backlog < situation.replayBacklog : other.name < situation.me
     }
 }

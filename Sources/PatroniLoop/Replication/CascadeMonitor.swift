@@ -67,9 +67,12 @@ final class CascadeMonitor {
 
     /// The failure of only the upstream's agent does not interrupt replication.
     private func isUsable(_ member: Member, isolation: isolated any Actor = #isolation) async -> Bool {
-        let response = await peers.status(of: [member], by: time.now + Self.period).first?.response
-        if failedUpstream != nil { return response.map { $0.isReceivingWAL || member.tags.isArchiveOnly } ?? false }
-        if response != nil { return true }
+        let status = await peers.status(of: [member], by: time.now + Self.period).first
+        let isRunning = status?.server.position != nil
+        if failedUpstream != nil {
+            return isRunning && (status?.response?.isReceivingWAL == true || member.tags.isArchiveOnly)
+        }
+        if isRunning { return true }
         return await monitor.isReachable(member, by: time.now + Self.period)
     }
 

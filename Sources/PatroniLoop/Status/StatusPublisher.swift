@@ -117,6 +117,9 @@ final class StatusPublisher {
         member.isPaused = settings.isPaused
         member.fencingMechanisms = leaseGuard.statusSummary
         member.sealedFailoverStatus = seals.publishedState
+        if member.sealedFailoverStatus?.unreachableLeader != nil, leaseGuard.stepDownReason != nil {
+            member.sealedFailoverStatus?.hasWatchdogFailed = true
+        }
         member.upgradeProtocolVersion = MajorUpgrade.protocolVersion
         if [.creatingReplica, .starting, .running].contains(memberStatus.state) {
             member.rebuild = server.diagnosticConditions.rebuild

@@ -57,7 +57,14 @@ package enum StatusPage {
 
     /// Adds the fields that do not come from SQL (API-082 to API-089).
     private static func addAgentFields(_ snapshot: StatusSnapshot, to out: inout JSONObject) {
-        let tags = snapshot.tags.valuesForMemberKey
+        var tags = snapshot.tags.valuesForMemberKey
+        if let server = snapshot.server.running, !server.isPrimary,
+            PromotionEligibility(snapshot.cluster, snapshot.settings).mustWithdraw(
+                snapshot.name, at: server.position, on: server.timeline, isUnconfirmedClone: snapshot.isUnconfirmedClone
+            )
+        {
+            (tags["nofailover"], tags["failover_priority"]) = (true, nil)
+        }
         if !tags.isEmpty { out["tags"] = .object(tags) }
         out["site"] = snapshot.site.map { .string($0.text) }
         if let identifier = snapshot.systemIdentifier {

@@ -7,7 +7,7 @@ extension Mutation {
             .commits, [.switchoverLosesNoCommit], within: 500, .injectedBug(.handsOverWithoutCheckpoint)),
         Mutation(
             "switchover-to-any-lsn", "If the candidate of a switchover fails, a replica that lacks WAL takes over.",
-            .commits, [.switchoverLosesNoCommit], within: 2000, .withoutRules(["leader-race/lacks-final-wal"])),
+            .commits, [.switchoverLosesNoCommit], within: 2000, .withoutRules(["leader-race/too-far-behind"])),
         Mutation(
             "new-agent-clears-names", "A restarted agent writes the configuration without the synchronous standbys.",
             .commits, [.noLostCommits], within: 500, .injectedBug(.forgetsStandbyNamesAtAgentStart)),
@@ -16,6 +16,7 @@ extension Mutation {
             [.noLostCommits], within: 500, .injectedBug(.startsAsynchronouslyWithoutDCS)),
         Mutation(
             "trusts-replaced-data", "A standby that was restored from a backup still counts as listed in /sync.",
-            .commits, [.noLostCommits], within: 500, .withoutRules(["leader-race/unconfirmed-clone"])),
+            .commits, [.noLostCommits], within: 500,
+            .withoutRules(["leader-race/not-synchronous", "leader-race/too-few-votes"])),
     ]
 }

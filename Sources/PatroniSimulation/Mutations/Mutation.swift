@@ -182,17 +182,17 @@ extension Mutation {
         Mutation(
             "race-without-positions", "An election doesn't compare positions.", .quorum, [.noLostCommits],
             within: 2000,
-            .withoutRules(["leader-race/peer-is-ahead", "leader-race/too-few-votes"])),
+            .withoutRules(["leader-race/peer-is-ahead", "leader-race/peer-is-preferred", "leader-race/too-few-votes"])),
         Mutation(
             "race-without-quorum", "Fewer voters than needed are enough.", .quorum, [.noLostCommits], within: 2000,
-            .withoutRules(["leader-race/too-few-votes", "leader-race/candidate-needs-votes"])),
+            .withoutRules(["leader-race/too-few-votes"])),
         Mutation(
             "race-without-sync-key", "Any member may lead, synchronous or not.", .synchronous, [.noLostCommits],
-            within: 500, .withoutRules(["leader-race/not-synchronous"])),
+            within: 500, .withoutRules(["leader-race/not-synchronous", "leader-race/too-few-votes"])),
         Mutation(
             "race-without-timelines", "An older timeline than the recorded one will do.", .asynchronous,
             [.noTimelineForks],
-            within: 2000, .withoutRules(["leader-race/older-timeline", "leader-race/older-primary"])),
+            within: 2000, .withoutRules(["leader-race/too-far-behind", "leader-race/older-primary"])),
         Mutation(
             "creates-anyway", "The loser of the race to create the cluster creates it all the same.", .asynchronous,
             [.consistentDCSKeys, .clusterRecovers], within: 500, .injectedBug(.bootstrapsAfterLosingRace)),
@@ -282,7 +282,10 @@ extension Mutation {
             within: 5000, .withoutRules(["sealed-failover/too-few-seals"])),
         Mutation(
             "not-the-most-advanced", "Any standby that has sealed takes over, also one that has less than another.",
-            .quorum, [.noLostCommits], within: 5000, .withoutRules(["sealed-failover/another-is-ahead"])),
+            .quorum, [.noLostCommits], within: 5000,
+            .withoutRules([
+                "sealed-failover/peer-is-ahead", "sealed-failover/peer-is-preferred", "sealed-failover/too-few-seals",
+            ])),
         Mutation(
             "never-holds", "A primary that hears neither its standbys nor the store goes on accepting writes.", .quorum,
             [.oneWriter], within: 2000, .injectedBug(.neverSuspendsPrimary)),

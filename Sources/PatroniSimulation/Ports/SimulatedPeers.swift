@@ -76,7 +76,8 @@ struct SimulatedPeers: PeerClient {
         let members = world.dcs.cluster.members.filter { circle[$0.name] != nil }
         return await status(of: members, by: deadline).map {
             FailsafeReply(
-                name: $0.name, response: $0.isReachable ? .accepted(nil, for: nil) : .unreachable("no answer"))
+                name: $0.name,
+                response: $0.server != .unreachable ? .accepted(nil, for: nil) : .unreachable("no answer"))
         }
     }
 
@@ -205,8 +206,7 @@ extension SimulationWorld {
             return
         }
         let page = JSON.object(StatusPage.json(snapshot, now: members[to].clock.localTime(atGlobal: now)))
-        // An unusable response counts as no response, as in MemberClient.
-        var response = PeerResponse(statusPage: page).flatMap { $0.isUsableInElection ? $0 : nil }
+        var response = PeerResponse(statusPage: page)
         if plan.injectedBug == .waitsForMemberWithoutDCS { response?.hasNeverReachedDCS = nil }
         send(from: to, to: from) { [response] in reply(response) }
     }

@@ -111,7 +111,8 @@ import Testing
         let seen = try #require(
             report(theirs, [dead, .standby("gamma")], memory: { $0.raceBackoffUntil = .start + .seconds(5) }))
         #expect(seen["beta"] == .backingOffAfterFailedPromotion)
-        #expect(seen["gamma"] == .lowerPriority(than: "beta", theirs: 5, ours: 1))
+        // A member that is backing off does not qualify, so its priority is no obstacle for another one.
+        #expect(seen["gamma"] == nil)
     }
 
     @Test func `a timeline is older, or nobody knows which it is`() throws {

@@ -53,8 +53,8 @@ import Testing
                   12:00:08.000  asked the other members for their status; alpha: no answer; gamma: LSN 0/5A on \
                 timeline 1, not ahead of this member (2.0 ms)
                   12:00:08.002  acquiring the leader lock: succeeded (2.0 ms)
-                                rule leader-race/healthiest: If the cluster has no leader and no reachable member is a \
-                better candidate, this member tries to acquire the leader lock.
+                                rule leader-race/healthiest: If the cluster has no leader, this member qualifies and it \
+                has no better candidate to wait for, it tries to acquire the leader lock.
                   12:00:08.004  started operation: promote (promoted self to leader by acquiring session lock)
                                 rule leader-race/won: If this member has acquired the leader lock, the agent promotes \
                 PostgreSQL.

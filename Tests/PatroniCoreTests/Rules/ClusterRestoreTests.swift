@@ -148,9 +148,10 @@ extension Observation {
         #expect(cluster.cloneSource(for: "beta", leader: "alpha") == .replica("gamma"))
         cluster.restore = .committed(.done)
         #expect(cluster.cloneSource(for: "beta", leader: "alpha") == .leader("alpha"))
-        let eligibility = PromotionEligibility(cluster, ClusterSettings())
-        #expect(eligibility.promotionObstacle(for: .standby("gamma")) == .olderTimeline(Timeline(1)))
-        #expect(eligibility.promotionObstacle(for: .standby("gamma", timeline: 3)) == nil)
+        let election = Election(
+            withoutLeaderOf: cluster, ClusterSettings(), replicas: [.standby("beta"), .standby("gamma", timeline: 3)])
+        #expect(election.handoverObstacle(of: "beta") == .olderTimeline(Timeline(1)))
+        #expect(election.handoverObstacle(of: "gamma") == nil)
     }
 
     @Test(arguments: [(-1, nil, 1), (0, 3, 5), (59, 3, 5), (60, 7, nil)] as [(Int, UInt32?, UInt32?)])

@@ -60,7 +60,7 @@ extension Cluster {
         staying("maintenance mode is on", leader(unready: "alpha").paused),
         Row(
             "a terminating member yields at the same LSN", election(terminating: "beta"),
-            fires: "leader-race/peer-is-in-unaffected-pod", then: .settles(.peerIsInUnaffectedPod("gamma"))),
+            fires: "leader-race/peer-is-preferred", then: .settles(.peerIsInUnaffectedPod("gamma"))),
         Row(
             "a terminating member with more WAL wins", election(terminating: "beta"),
             world: { $0.peers = [.standby("gamma", at: 99)] }, fires: "leader-race/healthiest",

@@ -14,7 +14,7 @@ import Testing
             "a copy is not elected while the original continues in failsafe mode",
             .primary.server(.standby()).failsafeOn.unlocked,
             world: { $0.peers = [.standby("beta").with { $0.failsafePromiseRecipient = "alpha" }] },
-            fires: "leader-race/promised-to-this-name", then: .settles(.sameNamedAgentIsFailsafePrimary)),
+            fires: "leader-race/primary-alive", then: .settles(.sameNamedAgentIsFailsafePrimary)),
         Row(
             "a proven duplicate exits", .standby.with { $0.nameConflict = .originalAgentIsRunning },
             fires: "duplicate-member/exit",

@@ -83,7 +83,7 @@ import Testing
             then: .settles(.boundByFailsafePromise("alpha"))),
         Row(
             "not in the map: nobody asked us", beta.cluster { $0.failsafe = ["alpha": "http://alpha:8008/patroni"] },
-            fires: "leader-race/not-in-failsafe-map", then: .settles(.notInFailsafeMap)),
+            fires: "leader-race/not-allowed", then: .settles(.notInFailsafeMap)),
         Row(
             "whoever is not in the map waits for us, however far it is",
             beta.cluster {
@@ -95,7 +95,7 @@ import Testing
             beta.cluster { $0.failsafe = ["beta": "http://beta:8008/patroni"] }.with {
                 $0.wasRestoredWithoutLeader = true
             },
-            world: { $0.peers = [.standby("gamma", at: 101)] }, fires: "leader-race/peer-is-ahead",
+            world: { $0.peers = [.standby("gamma", at: 101)] }, fires: "leader-race/too-far-behind",
             then: .settles(.peerIsAhead("gamma"))),
         Row(
             "a primary is one all the same",
@@ -107,11 +107,11 @@ import Testing
             "a manual failover does not override a primary that another member reports",
             beta.cluster { $0.failsafe = ["alpha": "http://alpha:8008/patroni"] }.asked(.failover(to: "beta")),
             world: { $0.peers = [.silent("alpha"), .standby("gamma").with { $0.failsafePromiseRecipient = "alpha" }] },
-            fires: "leader-race/not-in-failsafe-map", then: .settles(.notInFailsafeMap)),
+            fires: "leader-race/primary-alive", then: .settles(.notInFailsafeMap)),
         Row(
             "a manual failover promotes an unlisted member if no primary is known",
             beta.cluster { $0.failsafe = ["alpha": "http://alpha:8008/patroni"] }.asked(.failover(to: "beta")),
-            fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderLock, .clearFailoverRequest],
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock, .clearFailoverRequest],
             then: .begins(.promote)),
         Row(
             "with failsafe mode switched off, a member outside the map leads",
@@ -130,7 +130,7 @@ import Testing
             doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "just started: alpha may be going on by a leave that we have forgotten",
-            beta.with { $0.failsafe.startedAt = .start - .seconds(29) }, fires: "leader-race/may-have-promised",
+            beta.with { $0.failsafe.startedAt = .start - .seconds(29) }, fires: "leader-race/primary-alive",
             then: .settles(.mayHaveFailsafePromise(["alpha"]))),
         Row(
             "just started, but alpha has said that it leads no more",

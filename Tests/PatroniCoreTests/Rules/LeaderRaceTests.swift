@@ -47,12 +47,12 @@ import Testing
         Row(
             "a primary whose agent is dead goes on writing: that keeps nobody from leading for longer than a loop",
             beta,
-            memory: { $0.leaderLockFreeSince = .start - .seconds(11) },
+            memory: { $0.yieldingSince = .start - .seconds(11) },
             world: { $0.peers = [.standby("gamma", at: 101).with { $0.isReceivingWAL = true }] },
             fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "who is ahead and receives nothing more stays ahead", beta,
-            memory: { $0.leaderLockFreeSince = .start - .seconds(11) },
+            memory: { $0.yieldingSince = .start - .seconds(11) },
             world: { $0.peers = [.standby("gamma", at: 101)] },
             fires: "leader-race/peer-is-ahead", then: .settles(.peerIsAhead("gamma"))),
         Row(
@@ -76,16 +76,16 @@ import Testing
         // Timelines
         Row(
             "an older timeline, when timelines count", beta.history(2).settings { $0.checkTimeline = true },
-            fires: "leader-race/older-timeline",
+            fires: "leader-race/too-far-behind",
             then: .settles(.olderTimeline(own: Timeline(1), recorded: Timeline(2)))),
         Row(
             "an older timeline in any case: a second timeline 2 could never be told from the first", beta.history(2),
-            fires: "leader-race/older-timeline",
+            fires: "leader-race/too-far-behind",
             then: .settles(.olderTimeline(own: Timeline(1), recorded: Timeline(2)))),
         Row(
             "the recorded number, but another timeline: ours was begun without knowing of it",
             beta.history(2, by: "gamma").server(.standby(timeline: 2)),
-            memory: { $0.ownTimeline = .createdByOwnPromotion(Timeline(2)) }, fires: "leader-race/older-timeline",
+            memory: { $0.ownTimeline = .createdByOwnPromotion(Timeline(2)) }, fires: "leader-race/too-far-behind",
             then: .settles(.olderTimeline(own: Timeline(2), recorded: Timeline(2)))),
         Row(
             "the recorded one is the one that we have begun", beta.history(2, by: "beta").server(.standby(timeline: 2)),
@@ -94,7 +94,7 @@ import Testing
         Row(
             "a timeline that this server has left as a primary, and somebody else has made the recorded one",
             beta.history(2, by: "gamma", "noon").server(.standby(timeline: 2)).begun(at: 50, "morning"),
-            memory: { $0.ownTimeline = .predatesAgent(Timeline(2)) }, fires: "leader-race/older-timeline",
+            memory: { $0.ownTimeline = .predatesAgent(Timeline(2)) }, fires: "leader-race/too-far-behind",
             then: .settles(.olderTimeline(own: Timeline(2), recorded: Timeline(2)))),
         Row(
             "the same, made when ours was: this member had another name then",
@@ -103,7 +103,7 @@ import Testing
             doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "the recorded number, but our history file says that ours began elsewhere: no memory is needed",
-            beta.history(2).server(.standby(timeline: 2)).begun(at: 49), fires: "leader-race/older-timeline",
+            beta.history(2).server(.standby(timeline: 2)).begun(at: 49), fires: "leader-race/too-far-behind",
             then: .settles(.olderTimeline(own: Timeline(2), recorded: Timeline(2)))),
         Row(
             "it began where the record says: it is the cluster's",
@@ -127,18 +127,18 @@ import Testing
             fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "an operator may insist on an older one", beta.history(2).asked(.failover(to: "beta")),
-            fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderLock, .clearFailoverRequest],
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock, .clearFailoverRequest],
             then: .begins(.promote)),
         Row(
             "an unknown timeline, when timelines count",
             beta.history(2).server(.standby(timeline: nil)).control { $0.timeline = nil }
-                .settings { $0.checkTimeline = true }, fires: "leader-race/older-timeline",
+                .settings { $0.checkTimeline = true }, fires: "leader-race/too-far-behind",
             then: .settles(.olderTimeline(own: nil, recorded: Timeline(2)))),
 
         // The watchdog that is required
         Row(
             "without it nobody takes the key", beta.with { $0.watchdogProblem = "gone" },
-            fires: "leader-race/without-watchdog", then: .settles(.watchdogUnusable("gone"))),
+            fires: "leader-race/not-allowed", then: .settles(.watchdogUnusable("gone"))),
         Row(
             "nor does a primary go on", beta.server(.primary()).with { $0.watchdogProblem = "gone" },
             fires: "leader-race/primary-without-watchdog", then: .begins(.demote(.immediateWithoutLock))),
@@ -153,7 +153,7 @@ import Testing
         Row(
             "equally far, and the other one has priority",
             beta.cluster { cluster in cluster.change("gamma") { $0 = $0.tagged("failover_priority", 5) } },
-            fires: "leader-race/peer-has-priority", then: .settles(.peerHasPriority("gamma", theirs: 5, ours: 1))),
+            fires: "leader-race/peer-is-preferred", then: .settles(.peerHasPriority("gamma", theirs: 5, ours: 1))),
         Row(
             "priority does not count against more log",
             beta.server(.standby(at: 101)).cluster { cluster in
@@ -168,7 +168,7 @@ import Testing
         Row(
             "an equal member has less WAL to replay", beta.server(.standby(at: 1 << 30, replayed: 100)),
             world: { $0.peers = [.standby("gamma", at: 1 << 30).with { $0.replayedPosition = LSN(1 << 30) }] },
-            fires: "leader-race/peer-has-less-to-replay", then: .settles(.peerHasLessToReplay("gamma"))),
+            fires: "leader-race/peer-is-preferred", then: .settles(.peerHasLessToReplay("gamma"))),
         Row(
             "a small backlog is no reason to wait", beta.server(.standby(at: 1 << 20, replayed: 100)),
             world: { $0.peers = [.standby("gamma", at: 1 << 20).with { $0.replayedPosition = LSN(1 << 20) }] },
@@ -209,14 +209,14 @@ import Testing
             memory: {
                 $0.leaderLockFreeSince = .start - .seconds(20)
                 $0.lsnOneLoopWaitAgo = LSN(110)
-            }, fires: "leader-race/log-still-grows", then: .settles(.raceBackoff(left: .seconds(40)))),
+            }, fires: "leader-race/primary-alive", then: .settles(.raceBackoff(left: .seconds(40)))),
         Row(
             "in the first loop nobody can tell yet whether it does",
             beta.settings { $0.primaryRaceBackoff = .seconds(60) },
             memory: {
                 $0.leaderLockFreeSince = .start - .seconds(9)
                 $0.lsnOneLoopWaitAgo = LSN(100)
-            }, fires: "leader-race/log-still-grows", then: .settles(.raceBackoff(left: .seconds(51)))),
+            }, fires: "leader-race/primary-alive", then: .settles(.raceBackoff(left: .seconds(51)))),
         Row(
             "nothing comes in any more: race", beta.settings { $0.primaryRaceBackoff = .seconds(60) },
             memory: {
@@ -230,7 +230,7 @@ import Testing
             memory: {
                 $0.leaderLockFreeSince = .start - .seconds(20)
                 $0.lsnOneLoopWaitAgo = LSN(110)
-            }, fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderLock, .clearFailoverRequest],
+            }, fires: "leader-race/healthiest", doing: [.acquireLeaderLock, .clearFailoverRequest],
             then: .begins(.promote)),
         Row(
             "the window ends", beta.server(.standby(at: 120)).settings { $0.primaryRaceBackoff = .seconds(60) },
@@ -246,7 +246,7 @@ import Testing
                 $0.recordJobEnd(
                     .promote, .failed("pre_promote"), at: .start - .seconds(29), settings: ClusterSettings())
             },
-            fires: "leader-race/backing-off", then: .settles(.backingOffAfterFailedPromotion)),
+            fires: "leader-race/not-allowed", then: .settles(.backingOffAfterFailedPromotion)),
         Row(
             "nobody else took it: try again after a ttl", beta,
             memory: {

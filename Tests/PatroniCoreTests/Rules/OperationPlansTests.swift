@@ -127,7 +127,7 @@ import Testing
             then: .settles(.planUnreadable("upgrade"))),
         Row(
             "a manual failover overrides an unreadable plan", unreadable.unlocked.asked(.failover(to: "beta")),
-            fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderLock, .clearFailoverRequest],
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock, .clearFailoverRequest],
             then: .begins(.promote)),
     ]
 
@@ -141,7 +141,8 @@ import Testing
     func `an unreadable plan is reported and prevents a switchover`(key: String) {
         let cluster = Cluster(keys: [key: StoredKey(value: #"{"step": "new"}"#, version: KeyVersion(5))])
         #expect(cluster.unreadablePlanKey == key && cluster.warnings.count == 1)
-        let obstacle = PromotionEligibility(cluster, ClusterSettings()).promotionObstacle(for: .standby("beta"))
+        let obstacle = Election(withoutLeaderOf: cluster, ClusterSettings(), replicas: [.standby("beta")])
+            .handoverObstacle(of: "beta")
         #expect(obstacle == .unreadablePlan(in: key))
     }
 

@@ -38,7 +38,8 @@ import Testing
             var page: JSONObject = ["role": "replica", "xlog": ["received_location": 100]]
             page["dcs_last_seen"] = lastSeen
             let peer = PeerStatus(name: "gamma", response: PeerResponse(statusPage: .object(page)))
-            return PromotionEligibility(nil, ClusterSettings()).promotionObstacle(for: peer)
+            return Election(withoutLeaderOf: Cluster(), ClusterSettings(), replicas: [peer]).failoverObstacle(
+                of: "gamma")
         }
         #expect(obstacle(lastSeen: .int(0)) == .withoutDCS)
         #expect(obstacle(lastSeen: .int(1_795_262_400)) == nil)

@@ -15,21 +15,21 @@ import Testing
     static let rows: [Row] = [
         Row(
             "we are the candidate: no comparison", beta.asked(.switchover(to: "beta")),
-            world: { $0.peers = [.standby("gamma", at: 500)] }, fires: "leader-race/we-are-the-candidate",
+            world: { $0.peers = [.standby("gamma", at: 500)] }, fires: "leader-race/healthiest",
             doing: [.acquireLeaderLock, .clearFailoverRequest], then: .begins(.promote)),
         Row(
             "somebody has led a newer timeline since the switchover was asked for",
             beta.cluster { $0.history = RaceBasisTests.history(1) }.asked(.switchover(to: "beta")),
-            fires: "leader-race/candidate-is-behind",
+            fires: "leader-race/too-far-behind",
             then: .settles(.olderTimeline(own: Timeline(1), recorded: Timeline(2)))),
         Row(
             "a manual failover may go back to an older one",
             beta.cluster { $0.history = RaceBasisTests.history(1) }.asked(.failover(to: "beta")),
-            fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderLock, .clearFailoverRequest],
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock, .clearFailoverRequest],
             then: .begins(.promote)),
         Row(
             "paused: the candidate is promoted too, and the request stays until it is through",
-            beta.paused.asked(.switchover(to: "beta")), fires: "leader-race/we-are-the-candidate",
+            beta.paused.asked(.switchover(to: "beta")), fires: "leader-race/healthiest",
             doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "paused: a candidate for later waits", beta.paused.asked(.switchover(to: "beta", at: later)),
@@ -39,14 +39,14 @@ import Testing
             fires: "leader-race/not-allowed", then: .settles(.taggedNoFailover)),
         Row(
             "another member is the candidate, and able: it shall have it", beta.asked(.switchover(to: "gamma")),
-            fires: "leader-race/yield-to-the-candidate", then: .settles(.yieldingToCandidate("gamma"))),
+            fires: "leader-race/peer-is-preferred", then: .settles(.yieldingToCandidate("gamma"))),
         Row(
             "the candidate does not answer: an ordinary race", beta.asked(.switchover(to: "gamma")),
             world: { $0.peers = [.silent("gamma")] }, fires: "leader-race/healthiest",
             doing: [.acquireLeaderLock, .clearFailoverRequest], then: .begins(.promote)),
         Row(
-            "the candidate answers but does not come for a whole ttl", beta.asked(.switchover(to: "gamma")),
-            memory: { $0.leaderLockFreeSince = .start - .seconds(30) }, fires: "leader-race/healthiest",
+            "the candidate answers but does not take the lock within loop_wait", beta.asked(.switchover(to: "gamma")),
+            memory: { $0.yieldingSince = .start - .seconds(10) }, fires: "leader-race/healthiest",
             doing: [.acquireLeaderLock, .clearFailoverRequest], then: .begins(.promote)),
         Row(
             "maximum_lag_on_failover applies to a switchover that has waited for ttl",
@@ -66,15 +66,15 @@ import Testing
             world: { $0.peers = [.standby("alpha", at: 120)] }, fires: "leader-race/healthiest",
             doing: [.acquireLeaderLock, .clearFailoverRequest], then: .begins(.promote)),
         Row(
-            "it still looks like a primary, and does not count either", beta.asked(.switchover()),
-            world: { $0.peers = [.primary("alpha", at: 120)] }, fires: "leader-race/healthiest",
-            doing: [.acquireLeaderLock, .clearFailoverRequest], then: .begins(.promote)),
+            "the former leader prevents the promotion while it runs as a primary", beta.asked(.switchover()),
+            world: { $0.peers = [.primary("alpha", at: 120)] }, fires: "leader-race/primary-alive",
+            then: .settles(.primaryStillAlive("alpha"))),
         Row(
-            "who let go waits for others", alpha.asked(.switchover()), fires: "leader-race/former-leader-waits",
+            "who let go waits for others", alpha.asked(.switchover()), fires: "leader-race/peer-is-preferred",
             then: .settles(.yieldingToCandidate("beta"))),
         Row(
             "the candidate of a switchover failed, another member can", alpha.asked(.switchover(to: "beta")),
-            world: { $0.peers = [.silent("beta"), .standby("gamma")] }, fires: "leader-race/former-leader-waits",
+            world: { $0.peers = [.silent("beta"), .standby("gamma")] }, fires: "leader-race/peer-is-preferred",
             then: .settles(.yieldingToCandidate("gamma"))),
         Row(
             "nobody else can: it takes the key back", alpha.asked(.switchover()),

@@ -91,11 +91,41 @@ import Testing
             fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "a manual failover ends the wait", replica.asked(.failover(to: "beta")), world: { $0.peers = [recovering] },
-            fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderLock, .clearFailoverRequest],
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock, .clearFailoverRequest],
             then: .begins(.promote)),
     ]
 
     @Test(arguments: rows) func `decides as the table states`(_ row: Row) { row.check() }
+
+    @Test func `a primary that was killed at the end of its lease reports its recovery`() {
+        func isReported(after crash: Observation) -> Bool {
+            var state = RuleState()
+            state.update(with: .primary)
+            state.update(with: crash)
+            state.recordJobStart(.start(.standby(.nobody)), at: .start)
+            state.update(with: crash.server(.starting))
+            return state.isRecoveringAsLeader(at: .start, crash.settings)
+        }
+        #expect(isReported(after: Observation.crashedPrimary.unlocked))
+        #expect(!isReported(after: .crashedPrimary))
+        #expect(!isReported(after: Observation.crashedPrimary.unlocked.paused))
+        #expect(!isReported(after: Observation.crashedPrimary.ledBy("beta")))
+        #expect(!isReported(after: Observation.crashedPrimary.noLease.storeSilent))
+    }
+
+    @Test func `a primary that was stopped in a DCS outage starts without a promotion if it still has the lock`() {
+        func start(after mode: DemotionMode, _ observation: Observation, peers: [PeerStatus] = []) -> [Job] {
+            var state = RuleState()
+            state.update(with: .primary)
+            state.recordJobEnd(.demote(mode), .succeeded, at: .start - .seconds(20), settings: ClusterSettings())
+            return Transcript.of(observation, state, World(peers: peers)).jobs
+        }
+        let stopped = Observation.crashedPrimary.control { $0.state = .shutDown }.noLease
+        #expect(start(after: .withoutDCS, stopped) == [.start(.primary)])
+        #expect(start(after: .withoutDCS, stopped.storeSilent) == [.start(.standby(.nobody))])
+        #expect(!start(after: .withoutDCS, stopped, peers: [.standby("beta", timeline: 2)]).contains(.start(.primary)))
+        #expect(start(after: .immediate, stopped) == [.start(.standby(.nobody))])
+    }
 
     @Test func `the leader reports its recovery until it is a primary, fails, is replaced or times out`() {
         let starting = Observation.crashedPrimary.unlocked.server(.starting)

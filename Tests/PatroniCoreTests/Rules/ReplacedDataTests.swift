@@ -21,14 +21,14 @@ import Testing
     private static let rebuildRows: [Row] = [
         Row(
             "a rebuilt leader is subject to the lag limit", rebuilt.cluster { $0.status.leaderLSN = LSN(5_000_100) },
-            fires: "leader-race/too-far-behind", then: .settles(.tooFarBehind(ByteCount(5_000_000)))),
+            fires: "leader-race/not-synchronous", then: .settles(.unconfirmedClone)),
         Row(
             "a rebuilt leader is subject to the timeline check", rebuilt.history(2),
-            fires: "leader-race/older-timeline", then: .settles(.olderTimeline(own: Timeline(1), recorded: Timeline(2)))
+            fires: "leader-race/too-far-behind", then: .settles(.olderTimeline(own: Timeline(1), recorded: Timeline(2)))
         ),
         Row(
             "a rebuilt leader yields to an unlisted member with more WAL", rebuilt,
-            world: { $0.peers = [.standby("beta", at: 101)] }, fires: "leader-race/peer-is-ahead",
+            world: { $0.peers = [.standby("beta", at: 101)] }, fires: "leader-race/too-far-behind",
             then: .settles(.peerIsAhead("beta"))),
         Row(
             "a rebuilt leader waits for a member that is starting",
@@ -45,7 +45,7 @@ import Testing
         Row(
             "a rebuilt leader yields to a member with more WAL that cannot be elected",
             rebuilt.cluster { $0.change("beta") { $0 = $0.tagged("nofailover") } },
-            world: { $0.peers = [.standby("beta", at: 101)] }, fires: "leader-race/peer-is-ahead",
+            world: { $0.peers = [.standby("beta", at: 101)] }, fires: "leader-race/too-far-behind",
             then: .settles(.peerIsAhead("beta"))),
         Row(
             "a rebuilt leader that has caught up is promoted", rebuilt, fires: "leader-race/healthiest",
@@ -90,8 +90,8 @@ import Testing
             doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "a member on the current timeline still takes precedence", outdated,
-            world: { $0.peers = [.standby("gamma", at: 60, timeline: 2)] }, fires: "leader-race/older-timeline",
-            then: .settles(.olderTimeline(own: Timeline(1), recorded: Timeline(2)))),
+            world: { $0.peers = [.standby("gamma", at: 60, timeline: 2)] }, fires: "leader-race/peer-is-ahead",
+            then: .settles(.peerIsAhead("gamma"))),
         Row(
             "members on the same older timeline compare their LSNs", outdated,
             world: { $0.peers = [.standby("gamma", at: 101)] }, fires: "leader-race/peer-is-ahead",
@@ -109,6 +109,19 @@ import Testing
         detector.observe(
             try #require(Situation(Self.upgraded, RuleState()).cluster), me: "beta", at: .start, ClusterSettings())
         #expect(!detector.hasSeenNewerState(than: .healthy, ClusterSettings()))
+    }
+
+    @Test func `a returning leader loses that status with a rebuild, and with the cluster's role`() {
+        let rebooted = Observation.crashedPrimary.noLease.with { $0.nameConflict = .lockHeldByOtherAgent }
+        var returning = RuleState()
+        returning.update(with: rebooted)
+        #expect(returning.recoveringAsLeaderSince != nil)
+        var rebuilt = returning
+        rebuilt.recordJobEnd(.reinitialize(from: .backup), .succeeded, at: .start, settings: ClusterSettings())
+        #expect(rebuilt.recoveringAsLeaderSince == nil)
+        var demoted = returning
+        demoted.update(with: Observation.crashedPrimary.noLease.ofStandbyCluster)
+        #expect(demoted.recoveringAsLeaderSince == nil)
     }
 
     @Test func `the facts about the local WAL end with the data`() {

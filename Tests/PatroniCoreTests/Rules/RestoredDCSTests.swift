@@ -56,21 +56,21 @@ extension Observation {
         Row(
             "an agent that starts with an empty DCS waits for a running primary",
             election.cluster { $0.configuration = nil },
-            fires: "leader-race/empty-dcs", then: .settles(.waitingForPrimaryInEmptyDCS(left: .seconds(30)))),
+            fires: "leader-race/primary-alive", then: .settles(.waitingForPrimaryInEmptyDCS(left: .seconds(30)))),
         Row(
             "the former leader can still have a lease",
             election.restored { $0.formerLeaderLeaseEnd = .start + .seconds(9) },
-            fires: "leader-race/former-lease",
+            fires: "leader-race/primary-alive",
             then: .settles(.waitingForOldLeaseAfterDCSRestore("alpha", left: .seconds(9)))),
         Row(
             "the forgotten history had a newer timeline",
             election.restored { $0.historyTimelineBeforeRollback = Timeline(2) },
-            fires: "leader-race/former-timeline",
+            fires: "leader-race/too-far-behind",
             then: .settles(.olderTimeline(own: Timeline(1), recorded: Timeline(2)))),
         Row(
             "an asynchronous replica leaves the election to a newer timeline with a lower LSN",
             election.restored().settings { $0.synchronousMode = .off },
-            world: { $0.peers = [.standby("gamma", at: 50, timeline: 2)] }, fires: "leader-race/ahead-after-restore",
+            world: { $0.peers = [.standby("gamma", at: 50, timeline: 2)] }, fires: "leader-race/too-far-behind",
             then: .settles(.peerIsAhead("gamma"))),
         Row(
             "the replica on that newer timeline is promoted",
@@ -81,20 +81,20 @@ extension Observation {
             doing: [.acquireLeaderLock, .rewriteKeysAfterDCSRestore], then: .settles(.rewritingKeysAfterDCSRestore)),
         Row(
             "a member outside the restored /sync is ahead", election.restored().listing("alpha", "beta"),
-            world: { $0.peers = [.standby("gamma", at: 200)] }, fires: "leader-race/ahead-after-restore",
+            world: { $0.peers = [.standby("gamma", at: 200)] }, fires: "leader-race/peer-is-ahead",
             then: .settles(.peerIsAhead("gamma"))),
         Row(
             "an asynchronous replica does not become eligible when /sync vanishes", election.restored(),
-            world: { $0.peers = [.silent("alpha"), .silent("gamma")] }, fires: "leader-race/unconfirmed-after-restore",
+            world: { $0.peers = [.silent("alpha"), .silent("gamma")] }, fires: "leader-race/too-few-votes",
             then: .settles(.mightLackCommitsAfterDCSRestore(["alpha", "gamma"]))),
         Row(
             "a rebuilt standby does not prove that this member has every commit", election.restored(),
             world: { $0.peers = [.silent("alpha"), .standby("gamma", at: 50).with { $0.isUnconfirmedClone = true }] },
-            fires: "leader-race/unconfirmed-after-restore",
+            fires: "leader-race/too-few-votes",
             then: .settles(.mightLackCommitsAfterDCSRestore(["alpha", "gamma"]))),
         Row(
             "a member that was down learns the lost /sync from another member", election.listing("alpha", "beta"),
-            world: { $0.peers = [.silent("alpha"), witness(at: 200)] }, fires: "leader-race/restore-reported-by-peer",
+            world: { $0.peers = [.silent("alpha"), witness(at: 200)] }, fires: "leader-race/too-few-votes",
             then: .settles(.mightLackCommitsAfterDCSRestore(["alpha", "gamma"]))),
         Row(
             "and is promoted if that member has no more WAL", election.listing("alpha", "beta"),
@@ -108,7 +108,7 @@ extension Observation {
                     .standby("gamma", at: 50).with { $0.replacedData = .init(systemIdentifiers: [.ours]) },
                 ]
             },
-            fires: "leader-race/replacement-reported-by-peer", then: .settles(.dataPredatesMajorUpgrade)),
+            fires: "leader-race/too-far-behind", then: .settles(.dataPredatesMajorUpgrade)),
         Row(
             "or of a restore", election.listing("alpha", "beta"),
             world: {
@@ -117,12 +117,12 @@ extension Observation {
                     .standby("gamma", at: 50).with { $0.replacedData = .init(beforeTimeline: Timeline(9)) },
                 ]
             },
-            fires: "leader-race/replacement-reported-by-peer", then: .settles(.dataPredatesRestore)),
+            fires: "leader-race/too-far-behind", then: .settles(.dataPredatesRestore)),
         Row(
             "even if it is the candidate of a manual failover", election.asked(.failover(to: "beta")),
             world: {
                 $0.peers = [.standby("gamma", at: 50).with { $0.replacedData = .init(systemIdentifiers: [.ours]) }]
-            }, fires: "leader-race/candidate-has-replaced-data", then: .settles(.dataPredatesMajorUpgrade)),
+            }, fires: "leader-race/too-far-behind", then: .settles(.dataPredatesMajorUpgrade)),
         Row(
             "but is promoted if it has the data of both", election.listing("alpha", "beta"),
             world: {
@@ -131,15 +131,15 @@ extension Observation {
             }, fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "an asynchronous replica is promoted if it has all WAL of the synchronous standby", election.restored(),
-            fires: "leader-race/ask-after-restore", doing: [.acquireLeaderLock, .rewriteKeysAfterDCSRestore],
+            fires: "leader-race/ask-the-others", doing: [.acquireLeaderLock, .rewriteKeysAfterDCSRestore],
             then: .settles(.rewritingKeysAfterDCSRestore)),
         Row(
             "or an operator chooses it", election.restored().asked(.failover(to: "beta")),
-            world: { $0.peers = [.silent("alpha"), .silent("gamma")] }, fires: "leader-race/we-are-the-candidate",
+            world: { $0.peers = [.silent("alpha"), .silent("gamma")] }, fires: "leader-race/healthiest",
             doing: [.acquireLeaderLock, .rewriteKeysAfterDCSRestore], then: .settles(.rewritingKeysAfterDCSRestore)),
         Row(
             "an agent that started after the restore finds a timeline that the DCS lacks",
-            election.listing("alpha", "beta"), world: { $0.peers = [newer] }, fires: "leader-race/unrecorded-timeline",
+            election.listing("alpha", "beta"), world: { $0.peers = [newer] }, fires: "leader-race/too-far-behind",
             then: .settles(.peerIsAhead("gamma"))),
         Row(
             "unless its own timeline has replaced that one",

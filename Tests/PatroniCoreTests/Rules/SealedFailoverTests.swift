@@ -119,7 +119,7 @@ extension Seal {
             fires: "sealed-failover/not-allowed", then: .settles(.taggedNoFailover)),
         Row(
             "beta lacks the watchdog that is required", .sealed.with { $0.watchdogProblem = "no device" },
-            fires: "sealed-failover/without-watchdog", then: .settles(.watchdogUnusable("no device"))),
+            fires: "sealed-failover/not-allowed", then: .settles(.watchdogUnusable("no device"))),
         Row(
             "in strict mode, gamma can confirm the commits of beta",
             .sealed.settings { $0.isSynchronousModeStrict = true },
@@ -128,7 +128,7 @@ extension Seal {
             "in strict mode, gamma is down too, although its member key has not expired",
             .sealed.settings { $0.isSynchronousModeStrict = true }.cluster { $0.sync.quorum = 0 }
                 .gamma { $0.sealedFailoverStatus = SealedFailoverStatus() },
-            fires: "sealed-failover/cannot-commit", then: .settles(.couldNotCommitAfterTakeover)),
+            fires: "sealed-failover/not-allowed", then: .settles(.couldNotCommitAfterTakeover)),
         Row(
             "the isolated leader of a strict pair stays, because its standby could not commit",
             .unheard.settings { $0.isSynchronousModeStrict = true }.cluster {
@@ -142,7 +142,7 @@ extension Seal {
             }, fires: "holding-the-lock/no-action", then: .settles(.leading)),
         Row(
             "beta's promotion was just called off", .sealed, memory: { $0.raceBackoffUntil = .start + .seconds(10) },
-            fires: "sealed-failover/backing-off", then: .settles(.backingOffAfterFailedPromotion)),
+            fires: "sealed-failover/not-allowed", then: .settles(.backingOffAfterFailedPromotion)),
         Row(
             "the recorded timeline is newer than ours",
             .sealed.cluster {
@@ -151,18 +151,24 @@ extension Seal {
                     .init(timeline: Timeline(2), switchpoint: LSN(60), reason: ""),
                 ])
             },
-            fires: "sealed-failover/older-timeline",
+            fires: "sealed-failover/too-far-behind",
             then: .settles(.olderTimeline(own: Timeline(1), recorded: Timeline(3)))),
         Row(
-            "gamma has more", .sealed.gamma { $0.position = LSN(200) }, fires: "sealed-failover/another-is-ahead",
-            then: .settles(.yieldingTakeover(to: "gamma"))),
+            "gamma has more", .sealed.gamma { $0.position = LSN(200) }, fires: "sealed-failover/peer-is-ahead",
+            then: .settles(.peerIsAhead("gamma"))),
         Row(
             "gamma has the same and a higher priority", .sealed.gamma { $0.tags.values["failover_priority"] = 5 },
-            fires: "sealed-failover/another-is-ahead", then: .settles(.yieldingTakeover(to: "gamma"))),
+            fires: "sealed-failover/peer-is-preferred", then: .settles(.peerHasPriority("gamma", theirs: 5, ours: 1))),
+        Row(
+            "gamma is preferred, but lacks its watchdog",
+            .sealed.gamma {
+                $0.tags.values["failover_priority"] = 5
+                $0.sealedFailoverStatus?.hasWatchdogFailed = true
+            }, fires: "sealed-failover/take-over", doing: [.takeOverInSealedFailover], then: .begins(.promote)),
         Row(
             "gamma has the same and less to replay",
             .withBacklog.gamma { $0.sealedFailoverStatus?.comparesReplay = true },
-            fires: "sealed-failover/another-is-ahead", then: .settles(.yieldingTakeover(to: "gamma"))),
+            fires: "sealed-failover/peer-is-preferred", then: .settles(.peerHasLessToReplay("gamma"))),
         Row(
             "an earlier release on gamma would wait for beta", .withBacklog, fires: "sealed-failover/take-over",
             doing: [.takeOverInSealedFailover], then: .begins(.promote)),

@@ -26,13 +26,13 @@ import Testing
         Row(
             "the last leader's site wins a tie, even against a higher priority", beta.tagged("failover_priority", 9),
             world: peers,
-            fires: "leader-race/peer-is-in-preferred-site", then: .settles(.peerIsInPreferredSite("gamma", "dc1"))),
+            fires: "leader-race/peer-is-preferred", then: .settles(.peerIsInPreferredSite("gamma", "dc1"))),
         Row(
             "more WAL wins against the site", beta.server(.standby(at: 101)), world: peers,
             fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "a preferred member that does not take over is not waited for", beta,
-            memory: { $0.leaderLockFreeSince = .start - .seconds(10) }, world: peers,
+            memory: { $0.yieldingSince = .start - .seconds(10) }, world: peers,
             fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "the requested site wins against the last site and its priorities", outranked.asked(request("dc2")),

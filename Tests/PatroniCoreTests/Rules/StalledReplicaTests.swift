@@ -45,7 +45,7 @@ import Testing
         Row(
             "an unfinished rebuild is not promoted",
             Observation.standby.unlocked.with { $0.backupReplayTarget = LSN(.max) },
-            world: { $0.peers = [.silent("alpha"), .silent("gamma")] }, fires: "leader-race/unfinished-rebuild",
+            world: { $0.peers = [.silent("alpha"), .silent("gamma")] }, fires: "leader-race/too-far-behind",
             then: .settles(.unfinishedRebuild)),
         Row(
             "it is if it has received the WAL", Observation.standby.unlocked.with { $0.backupReplayTarget = LSN(1) },

@@ -97,7 +97,7 @@ extension RuleState {
         Row(
             "a member behind the promotion target is not promoted", promoting(to: .max),
             world: { $0.peers = [.silent("alpha"), .silent("gamma")] },
-            fires: "leader-race/behind-source", then: .settles(.behindSource)),
+            fires: "leader-race/too-far-behind", then: .settles(.behindSource)),
         Row(
             "a member at the promotion target is promoted", promoting(to: 1),
             world: { $0.peers = [.silent("alpha"), .silent("gamma")] },
@@ -319,10 +319,10 @@ extension RuleState {
             then: .settles(.becameStandbyLeaderByAcquiringLock)),
         Row(
             "positions do", .standby.unlocked.ofStandbyCluster, world: { $0.peers = [.standby("gamma", at: 101)] },
-            fires: "leader-race/peer-is-ahead", then: .settles(.peerIsAhead("gamma"))),
+            fires: "leader-race/peer-is-preferred", then: .settles(.peerIsAhead("gamma"))),
         Row(
             "a remote that goes on writing keeps nobody from leading for longer than a loop",
-            .standby.unlocked.ofStandbyCluster, memory: { $0.leaderLockFreeSince = .start - .seconds(11) },
+            .standby.unlocked.ofStandbyCluster, memory: { $0.yieldingSince = .start - .seconds(11) },
             world: { $0.peers = [.standby("gamma", at: 101)] }, fires: "leader-race/won-standby-cluster",
             doing: [.acquireLeaderLock, .announceRole(.standbyLeader)],
             then: .settles(.becameStandbyLeaderByAcquiringLock)),
@@ -330,14 +330,14 @@ extension RuleState {
             "nor when the cluster was promoted while nobody led it",
             .standby.unlocked,
             memory: {
-                $0.leaderLockFreeSince = .start - .seconds(11)
+                $0.yieldingSince = .start - .seconds(11)
                 $0.configuredUpstream = .remote
             }, world: { $0.peers = [.standby("gamma", at: 101)] }, fires: "leader-race/won",
             doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "what does not stream gets no more than it has",
             .standby.unlocked.ofStandbyCluster.server(.standby(streaming: false)),
-            memory: { $0.leaderLockFreeSince = .start - .seconds(11) },
+            memory: { $0.yieldingSince = .start - .seconds(11) },
             world: { $0.peers = [.standby("gamma", at: 101)] },
             fires: "leader-race/peer-is-ahead", then: .settles(.peerIsAhead("gamma"))),
         Row(

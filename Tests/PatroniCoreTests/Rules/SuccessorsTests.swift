@@ -69,7 +69,7 @@ extension Observation {
             doing: [.sealAgainstLeader(.against)],
             then: .settles(.sealed(against: "alpha"))),
         Row(
-            "one seal is enough", .sealed, fires: "sealed-failover/succeed", doing: [.takeOverInSealedFailover],
+            "one seal is enough", .sealed, fires: "sealed-failover/take-over", doing: [.takeOverInSealedFailover],
             then: .begins(.promote)
         ),
         Row(
@@ -77,10 +77,10 @@ extension Observation {
             fires: "sealed-failover/too-far-behind", then: .settles(.tooFarBehind(ByteCount(2_000_000)))),
         Row(
             "gamma has more", .sealed, world: { $0.peers = gamma(at: 200) },
-            fires: "sealed-failover/compare-with-the-others", then: .settles(.peerIsAhead("gamma"))),
+            fires: "sealed-failover/peer-is-ahead", then: .settles(.peerIsAhead("gamma"))),
         Row(
             "gamma is a primary", .sealed, world: { $0.peers = gamma(isPrimary: true, at: 100) },
-            fires: "sealed-failover/compare-with-the-others", then: .settles(.primaryStillAlive("gamma"))),
+            fires: "sealed-failover/primary-alive", then: .settles(.primaryStillAlive("gamma"))),
         Row(
             "all miss a leader that reaches the store", .unheard, fires: "unheard-leader/give-way-without-sync",
             then: .begins(.demote(.immediate))),

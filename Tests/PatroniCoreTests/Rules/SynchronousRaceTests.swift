@@ -30,7 +30,7 @@ import Testing
         Row(
             "unless an operator chooses it",
             beta(.on, SyncState(leader: "alpha", standbys: ["gamma"])).asked(.failover(to: "beta")),
-            fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderLock, .clearFailoverRequest],
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock, .clearFailoverRequest],
             then: .begins(.promote)),
         Row(
             "the failed leader may be ahead: nobody was promised that",
@@ -50,7 +50,7 @@ import Testing
         Row(
             "a new clone is not promoted on the strength of its previous data's entry in /sync",
             beta(.on, SyncState(leader: "alpha", standbys: ["beta"])).with { $0.isUnconfirmedClone = true },
-            fires: "leader-race/unconfirmed-clone", then: .settles(.unconfirmedClone)),
+            fires: "leader-race/not-synchronous", then: .settles(.unconfirmedClone)),
         Row(
             "quorum commit: a new clone does not vote", beta(.quorum, quorum),
             world: { $0.peers = [.silent("alpha"), .standby("gamma", at: 50).with { $0.isUnconfirmedClone = true }] },
@@ -137,10 +137,10 @@ import Testing
             },
             fires: "leader-race/paused-replaced-primary", then: .settles(.primaryWithoutLockWhilePaused)),
         Row(
-            "a voter on a later timeline is ahead, however short its log",
+            "a voter on a later timeline gives no vote, however short its log",
             beta(.quorum, quorum),
-            world: { $0.peers = [.standby("gamma", at: 50, timeline: 2)] }, fires: "leader-race/peer-is-ahead",
-            then: .settles(.peerIsAhead("gamma"))),
+            world: { $0.peers = [.standby("gamma", at: 50, timeline: 2)] }, fires: "leader-race/too-few-votes",
+            then: .settles(.tooFewVotes(0, quorum: 1))),
         Row(
             "one on an older timeline is not ahead, however long, but gives no vote either",
             beta(.quorum, quorum)
@@ -151,19 +151,19 @@ import Testing
             "quorum commit: the candidate of a switchover needs its votes too",
             beta(.quorum, quorum)
                 .asked(.switchover(to: "beta")),
-            world: { $0.peers = [.silent("gamma")] }, fires: "leader-race/candidate-needs-votes",
+            world: { $0.peers = [.silent("gamma")] }, fires: "leader-race/too-few-votes",
             then: .settles(.tooFewVotes(0, quorum: 1))),
         Row(
             "with votes it takes the key",
             beta(.quorum, quorum)
                 .asked(.switchover(to: "beta")),
-            fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderLock, .clearFailoverRequest],
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock, .clearFailoverRequest],
             then: .begins(.promote)),
         Row(
             "quorum commit: an operator's failover goes to anybody",
             beta(.quorum, SyncState(leader: "alpha", quorum: 1, standbys: ["gamma", "delta"]))
                 .asked(.failover(to: "beta")),
-            fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderLock, .clearFailoverRequest],
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock, .clearFailoverRequest],
             then: .begins(.promote)),
     ]
 

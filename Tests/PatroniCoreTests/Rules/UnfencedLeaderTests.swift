@@ -23,26 +23,25 @@ import Testing
         }
     }
 
-    static func resumed(leaderKey role: MemberRole, _ state: MemberState, isPaused: Bool = false) -> Observation {
-        resumed.cluster { $0.change("alpha") { ($0.role, $0.state, $0.isPaused) = (role, state, isPaused) } }
+    /// The former leader's agent responds, but its server reports no LSN.
+    static func formerLeader(_ state: MemberState?, isPrimary: Bool = false) -> (inout World) -> Void {
+        { world in
+            world.isFormerLeaderServerRunning = true
+            world.peers = [.withoutServer("alpha", state).with { $0.isInRecovery = !isPrimary }, .standby("gamma")]
+        }
     }
 
     static let rows: [Row] = [
         Row(
-            "a former leader that its agent is starting as a replica is replaced",
-            resumed(leaderKey: .demoted, .starting), world: { $0.isFormerLeaderServerRunning = true },
-            fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
+            "a former leader that its agent is starting as a replica is replaced", resumed,
+            world: formerLeader(.starting), fires: "leader-race/healthiest", doing: [.acquireLeaderLock],
+            then: .begins(.promote)),
         Row(
-            "a member key from maintenance mode proves nothing", resumed(leaderKey: .demoted, .stopped, isPaused: true),
-            world: { $0.isFormerLeaderServerRunning = true }, fires: rule,
+            "an agent whose server does not respond proves nothing", resumed, world: formerLeader(nil), fires: rule,
             then: .settles(.formerLeaderRunsWithoutAgent("alpha"))),
         Row(
-            "a member key from before the promotion proves nothing", resumed(leaderKey: .replica, .running),
-            world: { $0.isFormerLeaderServerRunning = true }, fires: rule,
-            then: .settles(.formerLeaderRunsWithoutAgent("alpha"))),
-        Row(
-            "a member key of a starting primary proves nothing", resumed(leaderKey: .primary, .starting),
-            world: { $0.isFormerLeaderServerRunning = true }, fires: rule,
+            "an agent that is starting a primary proves nothing", resumed,
+            world: formerLeader(.starting, isPrimary: true), fires: rule,
             then: .settles(.formerLeaderRunsWithoutAgent("alpha"))),
         Row(
             "a server that runs without its agent postpones the election", resumed,
@@ -92,7 +91,7 @@ import Testing
             doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "a manual failover overrides the check", resumed.asked(.failover(to: "beta")),
-            world: { $0.isFormerLeaderServerRunning = true }, fires: "leader-race/we-are-the-candidate",
+            world: { $0.isFormerLeaderServerRunning = true }, fires: "leader-race/healthiest",
             doing: [.acquireLeaderLock, .clearFailoverRequest], then: .begins(.promote)),
     ]
 

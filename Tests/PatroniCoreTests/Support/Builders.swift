@@ -236,6 +236,9 @@ extension PeerStatus {
         PeerStatus(
             name: name, response: PeerResponse(isInRecovery: false, position: LSN(position), timeline: Timeline(1)))
     }
+    static func withoutServer(_ name: MemberName, _ state: MemberState?) -> PeerStatus {
+        standby(name, timeline: nil).with { ($0.position, $0.state) = (nil, state) }
+    }
     static func silent(_ name: MemberName) -> PeerStatus { PeerStatus(name: name, response: nil) }
 
     func with(_ change: (inout PeerResponse) -> Void) -> PeerStatus {
