@@ -125,7 +125,7 @@ enum UnresponsiveServerRules {
 }
 
 extension PrimaryLiveness {
-    /// Whether the last sign of life is more recent than `timeout`.
+    /// Whether the server was last active less than `timeout` ago.
     package func showsActivity(within timeout: Duration, at now: Moment) -> Bool {
         switch self {
         case .noSignOfLife: false
