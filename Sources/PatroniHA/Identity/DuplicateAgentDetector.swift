@@ -53,6 +53,10 @@ package struct DuplicateAgentDetector: Sendable, Hashable {
     /// to have acquired the leader lock.
     private var otherAgentMemberKeyDeadline: Moment?
     private var previousAgent: PreviousAgent? = .unverified(leaseEnd: nil)
+    /// Since when the member key has had this agent's mark. A running agent would remove it.
+    private var markedSince: Moment?
+    /// Whether the lock would have expired by now if this agent had never renewed it, and this agent cannot use it.
+    package private(set) var isForeignLockAbandoned = false
     private var memberKeyOverwriteCount = 0
     private var lastOverwritingAgent: OtherAgent?
 
@@ -83,6 +87,8 @@ package struct DuplicateAgentDetector: Sendable, Hashable {
             && (isLockHeldFromOtherHostOrBoot || isFromOtherHostOrBoot(memberKey: key, in: cluster))
         let isWaiting = isLockHeldFromOtherHostOrBoot || isUnclaimed && now < otherAgentMemberKeyDeadline ?? now
         conflict = isWaiting ? .lockHeldByOtherAgent : nil
+        isForeignLockAbandoned =
+            isLockHeldFromOtherHostOrBoot && previousAgent == nil && markedSince.map { now - $0 >= ttl } == true
         guard let key else { return }
         if key.instance?.id == ownInstance.id {
             if let contender = key.conflictingInstance { otherAgent = OtherAgent(instance: contender, seenAt: now) }
@@ -102,8 +108,9 @@ package struct DuplicateAgentDetector: Sendable, Hashable {
 
     /// A running agent removes this agent's mark from the member key, so the mark must be intact.
     private mutating func updatePreviousAgent(isLockUnclaimed: Bool, memberKey key: Member?, at now: Moment) {
-        guard isLockUnclaimed else { return previousAgent = nil }
-        guard key == nil || key?.conflictingInstance?.id == ownInstance.id else { return }
+        guard isLockUnclaimed else { return (previousAgent, markedSince) = (nil, nil) }
+        guard key == nil || key?.conflictingInstance?.id == ownInstance.id else { return markedSince = nil }
+        markedSince = markedSince ?? now
         if previousAgent == .reportedGone { previousAgent = .gone }
         if case .unverified(let leaseEnd?) = previousAgent, now >= leaseEnd { previousAgent = .gone }
     }

@@ -58,6 +58,7 @@ final class MemberKeyGuard {
     }
 
     var needsEvidenceOfReboot: Bool { detector.needsEvidenceOfReboot(at: now) }
+    var isForeignLockAbandoned: Bool { detector.isForeignLockAbandoned }
     func recordLockRetained() { detector.recordLockRetained(at: now, ttl: settings.ttl) }
     func record(_ evidence: PreviousAgentEvidence) { detector.record(evidence) }
 

@@ -13,6 +13,8 @@ final class RebootVerifier {
 
     private var isRunning = false
     private var retainedAt: Moment?
+    /// A renewal can take effect even if its response is lost.
+    private var lastRenewalAttempt: Moment?
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
@@ -53,8 +55,14 @@ final class RebootVerifier {
     private var now: Moment { time.now }
     private var isNeeded: Bool { duplicates.needsEvidenceOfReboot && !requests.isShuttingDown }
 
+    /// A renewal attaches the lock to this agent's DCS session, so the lock does not expire when the renewals stop.
+    private var mustReleaseLock: Bool {
+        cluster.current != nil && duplicates.isForeignLockAbandoned
+            && lastRenewalAttempt.map { now - $0 >= settings.ttl } == true
+    }
+
     func startIfNeeded(isolation: isolated any Actor = #isolation) {
-        guard !isRunning, isNeeded else { return }
+        guard !isRunning, isNeeded || mustReleaseLock else { return }
         isRunning = true
         Task {
             _ = isolation
@@ -67,17 +75,28 @@ final class RebootVerifier {
                 }
                 if evidence == .inconclusive { await time.sleep(until: now + Self.interval) }
             }
+            if mustReleaseLock { await releaseLock() }
             isRunning = false
             wakeUp.wake(.dcsChanged)
         }
     }
 
+    private func releaseLock() async {
+        log.warning("releasing the leader lock: its previous holder has not renewed it, but might still be running")
+        if case .unknown = await dcs.releaseLeader(position: nil, by: now + settings.retryTimeout) {
+            return await time.sleep(until: now + .seconds(1))
+        }
+        lastRenewalAttempt = nil
+    }
+
     /// A member that has no data, or cannot start PostgreSQL, lets the lock expire.
     private func retainLockIfDue() async {
         guard case .initialized = postgres.latest.directory, ruleState.current.startFailure == nil,
-            retainedAt.map({ now - $0 >= min(settings.loopWait, settings.ttl / 6) }) ?? true,
-            case .held = await dcs.renewLeader(by: now + settings.retryTimeout)
+            retainedAt.map({ now - $0 >= min(settings.loopWait, settings.ttl / 6) }) ?? true
         else { return }
+        let response = await dcs.renewLeader(by: now + settings.retryTimeout)
+        lastRenewalAttempt = now
+        guard case .held = response else { return }
         retainedAt = now
         duplicates.recordLockRetained()
     }

@@ -196,6 +196,8 @@ enum RegressionSeeds {
         SimulationID(seed: 926, mode: .outages),
         // A standby leader that had missed the last promotion before the cluster's demotion reset `/history`.
         SimulationID(seed: 2_659_901_239_515, mode: .mixed),
+        // A rebooted leader found a failsafe promise to its name. It never used the lock, which never expired.
+        SimulationID(seed: 43_000_658, mode: .mixedInShorterTime),
     ]
 
     /// Seeds that still violate an invariant because their bug is not fixed. The simulator prints these violations but

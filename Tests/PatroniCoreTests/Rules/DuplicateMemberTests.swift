@@ -173,6 +173,20 @@ import Testing
         #expect(clone.detector.conflict == .lockHeldByOtherAgent && !clone.detector.needsEvidenceOfReboot(at: .start))
     }
 
+    @Test func `after a sign of the previous agent, its lock counts as abandoned once it has been silent for ttl`() {
+        var cluster = Cluster.healthy
+        var original = leader(in: &cluster)
+        var next = Process("3", origin: "rebooted", startedAt: 500)
+        next.cycle(&cluster)
+        next.detector.record(.running)
+        for second in 1...20 { next.cycle(&cluster, at: second) }
+        original.cycle(&cluster, at: 20)
+        for second in 21...51 { next.cycle(&cluster, at: second) }
+        #expect(!next.detector.isForeignLockAbandoned)
+        next.cycle(&cluster, at: 52)
+        #expect(next.detector.isForeignLockAbandoned && next.detector.conflict == .lockHeldByOtherAgent)
+    }
+
     @Test func `the other members distinguish a reboot from a clone`() {
         func witness(
             reaching id: String? = nil, isStreaming: Bool = false, isConnected: Bool = false,
