@@ -294,6 +294,14 @@ struct InvariantChecker {
         guard let leader = cluster.leader?.name, let server = world.postgresServers.server(named: leader) else {
             return
         }
+        // A drill ends when a standby leader that has only the source's WAL resets the history.
+        if history.rows.isEmpty, world.standbyCluster != nil, let wal = world.postgresServers[server].files?.wal,
+            !world.postgresServers.promotions.contains(where: {
+                $0.server.index < world.members.count && wal.contains($0.promotionID)
+            })
+        {
+            lastPromotionInTimelineHistory = nil
+        }
         if let made = world.postgresServers.promotions.last(where: {
             $0.server == server && $0.timeline == history.current
         }) {
@@ -328,6 +336,9 @@ struct InvariantChecker {
     // MARK: Requests to PostgreSQL
 
     mutating func recordPromotionRequest(_ world: SimulationWorld, _ agentProcess: SimulatedAgentProcess) {
+        if world.isCloneReplacingOriginal(agentProcess.memberIndex) {
+            return world.schedule(after: .zero) { world.powerOffClone() }
+        }
         promotionRequestTimes[agentProcess.memberIndex] = world.now
         checkNewPrimary(ServerID(agentProcess.memberIndex), world)
     }

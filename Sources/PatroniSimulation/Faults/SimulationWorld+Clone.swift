@@ -2,6 +2,7 @@
 // addresses.
 
 import PatroniClusterModel
+import PatroniHA
 import PatroniSupport
 
 extension SimulationWorld {
@@ -16,6 +17,15 @@ extension SimulationWorld {
         members[spare].copyDisk(of: members[original])
         start(PlannedFault(fault: .dcsPartition(spare), start: now - startMoment, duration: offline))
         startAgent(spare)
+    }
+
+    /// Whether the member is a clone whose original has lost both its lease and its primary. The lock keeps its name if the
+    /// clone has renewed it in the meantime.
+    func isCloneReplacingOriginal(_ index: Int) -> Bool {
+        guard members[index].isReservedForClone, !plan.keepsClonedHostRunning else { return false }
+        let original = members[members[index].configurationOwnerIndex]
+        return original.agentProcess?.lease.isValid(at: original.clock.localTime(atGlobal: now)) != true
+            && !postgresServers.acceptsWrites(on: ServerID(original.index))
     }
 
     /// Powers off the cloned host when the fault ends or the original host loses the leader lock. Letting the clone
