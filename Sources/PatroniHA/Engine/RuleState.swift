@@ -4,7 +4,7 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// The agent passes this value from one HA cycle to the next. ``Scope`` declares when its facts expire.
+/// The agent passes this value from one HA cycle to the next. ``rememberedFacts`` declares when its facts expire.
 package struct RuleState: Sendable, Hashable, Codable {
     /// The role that this member last published.
     package var role: MemberRole = .uninitialized
@@ -79,6 +79,7 @@ package struct RuleState: Sendable, Hashable, Codable {
     package private(set) var leadingInDisruptedPodSince: Moment?
     /// The database that the facts about the local WAL refer to.
     var systemIdentifier: SystemIdentifier?
+    var lastCheckpoint: LSN?
     var wasStandbyCluster: Bool?
     private var wasPostgresRunning = false
     private var wasInMaintenanceMode = false
@@ -96,7 +97,7 @@ package struct RuleState: Sendable, Hashable, Codable {
             hasLockWithoutProofOfElection = "isLockUnverified", hasHeldLease, wasPostgresRunning = "wasRunning",
             wasInMaintenanceMode = "wasPaused", isSwitchoverCancelled, recoveringAsLeaderSince, systemIdentifier,
             formerLeaderUnreachableSince, leadingInDisruptedPodSince, yieldingSince, wasStoppedWithoutDCS,
-            wasStandbyCluster, wasFenced
+            wasStandbyCluster, wasFenced, lastCheckpoint
     }
 
     package init() {}
@@ -328,7 +329,7 @@ extension RuleState {
             if outcome == .succeeded { discardFacts(about: .dataCopy) }
         case .rewind:
             wasPostgresRunning = false
-            slotsCopiedAt = nil
+            (slotsCopiedAt, lastCheckpoint) = (nil, nil)
             // A cancelled rewind is not a failure. It is retried after a delay (HA-246).
             divergence = failure.map(Divergence.rewindFailed) ?? (outcome == .succeeded ? .none : .diverged)
             if divergence == .none { ownTimeline = nil }

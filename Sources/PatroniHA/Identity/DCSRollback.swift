@@ -41,7 +41,7 @@ package struct DCSRollback: Sendable, Hashable, Codable {
 
 /// Detects a rollback of the DCS. Key versions and timeline IDs normally only increase, so the detector compares each
 /// DCS read with the highest values seen so far.
-package struct DCSRollbackDetector: Sendable, Hashable {
+package struct DCSRollbackDetector: Sendable, Hashable, FactOwner {
     package private(set) var rollback: DCSRollback?
     package private(set) var lastSeen: LastSeenDCSState
     /// The plans that replace those of a restored DCS until their keys are written again, or nil if there is no difference.
@@ -50,6 +50,18 @@ package struct DCSRollbackDetector: Sendable, Hashable {
     /// When the last seen leader acquired the leader lock, or when the DCS rollback happened if that is later.
     private var leaderSince: Moment?
     private var assumesRollbackAtNextRead = false
+
+    /// The other facts are replaced by every read, or describe the DCS rather than the database.
+    static var rememberedFacts: [RememberedFact<Self>] {
+        [
+            // Without a rollback, the plans are those of the upgrade that has created the new database.
+            RememberedFact(about: .database) {
+                if $0.rollback != nil { ($0.rollback, $0.reconciledPlans) = (nil, nil) }
+            },
+            RememberedFact(\.lastSeen.newestTimeline, about: .database),
+            RememberedFact(\.lastSeen.unfencedLeader, about: [.database, .clusterRole]),
+        ]
+    }
 
     /// Creates a detector that continues from the state that a previous agent process has seen.
     package init(lastSeen: LastSeenDCSState = LastSeenDCSState()) {
@@ -147,9 +159,9 @@ package struct DCSRollbackDetector: Sendable, Hashable {
         if isSyncKeyDeleted(in: cluster, settings) { lastSeen.sync = .none }
         recordWrite(cluster.sync)
         recordWrite(cluster.successors)
-        discardFactsOfOtherDatabase(than: cluster.systemIdentifier)
+        checkScopes(against: cluster, settings)
         lastSeen.recordDatabase(in: cluster)
-        lastSeen.recordUnfencedLeader(in: cluster, settings)
+        if !settings.isStandbyCluster { lastSeen.recordUnfencedLeader(in: cluster, settings) }
         lastSeen.configurationVersion = cluster.configuration?.version
         // The last readable plans are kept, so that the leader writes them again if an unreadable key is deleted.
         if cluster.unreadablePlanKey == nil { recordPlans(OperationPlans(cluster)) }
@@ -171,13 +183,12 @@ package struct DCSRollbackDetector: Sendable, Hashable {
         if isRewritten || isAsBefore || isRenewed { self.rollback = nil }
     }
 
-    /// Discards the facts about the former database if the cluster has a new system identifier, for example after
-    /// `patronictl remove` or an upgrade.
-    private mutating func discardFactsOfOtherDatabase(than identifier: SystemIdentifier?) {
-        guard let identifier, let known = rollback?.systemIdentifier ?? lastSeen.systemIdentifier, known != identifier
-        else { return }
-        if rollback != nil { (rollback, reconciledPlans) = (nil, nil) }
-        (lastSeen.newestTimeline, lastSeen.unfencedLeader) = (nil, nil)
+    /// The system identifier changes after `patronictl remove` or an upgrade. The saved state does not record the cluster's
+    /// role, because the facts with that scope exist only in a primary cluster.
+    private mutating func checkScopes(against cluster: Cluster, _ settings: ClusterSettings) {
+        let known = rollback?.systemIdentifier ?? lastSeen.systemIdentifier
+        if let known, known != cluster.systemIdentifier ?? known { discardFacts(about: .database) }
+        if settings.isStandbyCluster { discardFacts(about: .clusterRole) }
     }
 
     /// Records the `/sync` state unless a newer version is already recorded. The check is needed because the response

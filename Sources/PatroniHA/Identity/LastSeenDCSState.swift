@@ -37,7 +37,6 @@ package struct LastSeenDCSState: Sendable, Hashable {
 
     /// Only the leader's own member key shows that it has left maintenance mode. The key can disappear before the lock.
     mutating func recordUnfencedLeader(in cluster: Cluster, _ settings: ClusterSettings) {
-        if settings.isStandbyCluster { return unfencedLeader = nil }
         if let member = cluster.leaderMember {
             var leader = Member(name: member.name)
             (leader.connectionURL, leader.apiURL) = (member.connectionURL, member.apiURL)
