@@ -53,7 +53,26 @@ struct ClusterSpace: Sendable, CustomStringConvertible {
                 .varying(\.priority, [1, 2]).varying(\.listing, [.listed, .unlisted]).varying(
                     \.runsPatroni, [false, true]),
             clusters: [SmallCluster()].varying(\.mode, [.asynchronous, .synchronous, .quorumOfOne])),
+        ClusterSpace(
+            description: "check_timeline: false, and standby clusters", leaders: down + closePositions,
+            members: positions.varying(\.timeline, [1, 2, 3]).varying(\.isStreaming, [false, true]),
+            clusters: ([SmallCluster(allowsOlderTimeline: true)].varying(\.mode, modes)
+                + [SmallCluster(isStandbyCluster: true)]).varying(\.request, SmallCluster.Request.allCases)),
+        ClusterSpace(
+            description: "facts that only one member has",
+            leaders: down + [Node(server: .starting)] + closePositions,
+            members: closePositions.varying(\.privateFact, Node.PrivateFact.allCases)
+                .varying(\.obstacle, [.none, .noFailoverTag]),
+            clusters: [SmallCluster()].varying(\.mode, modes).varying(\.request, [.none, .failoverToSecond])),
     ]
+
+    /// The former leader still holds the lock, and some of its synchronous standbys have sealed.
+    static let sealedFailover = ClusterSpace(
+        description: "sealed failover", leaders: down,
+        members: down + [Node(listing: .unlisted)]
+            + positions.varying(\.hasSealed, [false, true]).varying(\.obstacle, [.none, .noFailoverTag, .watchdog])
+            .varying(\.priority, [1, 2]),
+        clusters: [SmallCluster()].varying(\.mode, [.synchronous, .quorumOfNone, .quorumOfOne, .quorumOfTwo]))
 
     /// Calls `body` for every cluster, until it returns false. The order of the members after the second one is irrelevant.
     func forEach(_ body: (SmallCluster) -> Bool) {
@@ -91,12 +110,14 @@ struct ClusterSpace: Sendable, CustomStringConvertible {
                 listing: random.chance(50) ? .listed : random.pick(Node.Listing.allCases),
                 isRebuilding: random.chance(10), isStreaming: random.chance(20),
                 isReturning: index == 0 && random.chance(30), priority: random.number(1...2),
-                isInLastSite: random.chance(50), isPodDisrupted: random.chance(20), hasBacklog: random.chance(20))
+                isInLastSite: random.chance(50), isPodDisrupted: random.chance(20), hasBacklog: random.chance(20),
+                privateFact: random.chance(90) ? .none : random.pick(Node.PrivateFact.allCases))
         }
+        let mode = random.pick(SmallCluster.Mode.allCases)
         return SmallCluster(
-            mode: random.pick(SmallCluster.Mode.allCases),
-            request: random.chance(50) ? .none : random.pick(SmallCluster.Request.allCases),
-            hasDCSLostChanges: random.chance(20)
+            mode: mode, request: random.chance(50) ? .none : random.pick(SmallCluster.Request.allCases),
+            hasDCSLostChanges: random.chance(20), allowsOlderTimeline: random.chance(20),
+            isStandbyCluster: mode == .asynchronous && random.chance(30)
         ).with(nodes)
     }
 }

@@ -9,12 +9,12 @@ import Testing
 @Suite("Election properties") struct ElectionPropertyTests {
     @Test(arguments: ClusterSpace.all) func `a sample of each space has them`(_ space: ClusterSpace) {
         var random = SeededRandom(seed: 1)
-        #expect((0..<1500).lazy.compactMap { _ in space.sample(&random).violation }.first == nil)
+        #expect((0..<1500).compactMap { _ in space.sample(&random).violation }.first == nil)
     }
 
     @Test func `clusters with random attributes have them`() {
         var random = SeededRandom(seed: 1)
-        #expect((0..<8000).lazy.compactMap { _ in ClusterSpace.random(&random).violation }.first == nil)
+        #expect((0..<8000).compactMap { _ in ClusterSpace.random(&random).violation }.first == nil)
     }
 }
 
@@ -51,9 +51,15 @@ extension SmallCluster {
                 early: early.reason(against: early.own) == nil, late: late.reason(against: late.own) == nil
             )
             if takesLock.early || takesLock.late, !isSafe(node) { return "safety of \(node.name)" }
+            if takesLock.early, node.privateFact == .failedPromotion, node.name != manualChoice {
+                return "\(node.name) repeats a failed promotion"
+            }
             if takesLock.early, let better = betterCopy(than: node) { return "\(node.name) loses WAL of \(better)" }
             if early.winner == node.name, !takesLock.early { return "the winner \(node.name) waits" }
             hasPromotion = hasPromotion || takesLock.late
+        }
+        if nodes.contains(where: { $0.privateFact != .none }) {
+            return !hasPromotion && replicas.contains(where: isEvidentlyPromotable) ? "progress" : nil
         }
         if rankings.count > 1 { return "agreement" }
         if nodes.contains(where: \.runsPatroni) {
@@ -79,11 +85,16 @@ extension SmallCluster {
         if node.obstacle == .missingFromFailsafeKey || nodes.contains(where: { $0.server == .primary }) {
             return false
         }
+        // The members of a standby cluster acknowledge no commits, and get any missing WAL from the source.
+        if isStandbyCluster, request == .switchoverToSecond, node.name == nodes[1].name { return true }
         let isSyncLeader = mode != .asynchronous && node.name == nodes[0].name && !isClone(node)
-        if node.timeline < Self.recordedTimeline, !isSyncLeader { return false }
+        if node.reportedTimeline < Self.recordedTimeline, !isSyncLeader, !allowsOlderTimeline, !isStandbyCluster {
+            return false
+        }
         if node.lsn == Self.lsns[0], !isSyncLeader, !isReturning(node) { return false }
         let hasBetterCopy = (mode == .asynchronous ? nodes : standbys).contains {
-            $0.server == .replica && $0.obstacle == .none && $0.timeline == node.timeline && $0.lsn > node.lsn
+            $0.server == .replica && $0.obstacle == .none && $0.reportedTimeline == node.reportedTimeline
+                && $0.lsn > node.lsn
         }
         if node.lsn == Self.lsns[0], hasBetterCopy { return false }
         return hasEverySynchronousCommit(node) || ([nodes[0]] + standbys).allSatisfy(isClone)
@@ -95,7 +106,8 @@ extension SmallCluster {
     /// cannot be compared with the node's.
     private func hasEverySynchronousCommit(_ node: Node) -> Bool {
         func mightHaveMore(_ other: Node) -> Bool {
-            other.server != .replica || isClone(other) || other.timeline > node.timeline || other.lsn > node.lsn
+            other.server != .replica || isClone(other) || other.reportedTimeline > node.reportedTimeline
+                || other.lsn > node.lsn
         }
         if mode == .asynchronous || !mightHaveMore(nodes[0]) { return true }
         return standbys.count(where: mightHaveMore) < standbys.count - quorum
@@ -104,20 +116,26 @@ extension SmallCluster {
     /// With asynchronous replication and no request, waiting would save the commits of a promotable replica that is ahead.
     private func betterCopy(than node: Node) -> MemberName? {
         guard mode == .asynchronous, request == .none, !hasDCSLostChanges else { return nil }
-        return replicas.first { $0.lsn > node.lsn && isEvidentlyPromotable($0) }?.name
+        return replicas.first {
+            $0.lsn > node.lsn && isEvidentlyPromotable($0) && (isStandbyCluster || $0.timeline == Self.recordedTimeline)
+        }?.name
     }
 
     // MARK: Progress
 
     /// Whether the node is safe, and nothing casts doubt on the DCS keys or on its data.
     private func isEvidentlyPromotable(_ node: Node) -> Bool {
-        guard node.obstacle == .none, node.timeline == Self.recordedTimeline, node.lsn != Self.lsns[0], !isClone(node),
-            !node.isRebuilding, !nodes.contains(where: { $0.server == .primary || $0.timeline > node.timeline })
+        let allowsAnyTimeline = isStandbyCluster || allowsOlderTimeline && mode == .asynchronous && !hasDCSLostChanges
+        guard node.obstacle == .none, node.lsn != Self.lsns[0], !isClone(node), !node.isRebuilding,
+            ![.conflictingTimeline, .restoredWithoutLeader].contains(node.privateFact),
+            !nodes.contains(where: { $0.server == .primary }),
+            allowsAnyTimeline
+                || node.timeline == Self.recordedTimeline && nodes.allSatisfy({ $0.timeline <= node.timeline })
         else { return false }
         if mode == .synchronous, node.listing == .unlisted, node.name != nodes[0].name { return false }
         // A leader on an older timeline might have been promoted after the recorded one.
         var doubting = self
-        if nodes[0].timeline < node.timeline { doubting.nodes[0].server = .unreachable }
+        if nodes[0].reportedTimeline < node.timeline { doubting.nodes[0].server = .unreachable }
         return doubting.hasEverySynchronousCommit(node)
     }
 

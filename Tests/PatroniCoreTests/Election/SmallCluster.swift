@@ -9,6 +9,10 @@ struct SmallCluster: Sendable {
         enum Server: CaseIterable { case replica, unreachable, cloning, starting, primary }
         enum Obstacle: CaseIterable { case none, noFailoverTag, watchdog, missingFromFailsafeKey }
         enum Listing: CaseIterable { case listed, unlisted, listedForReplacedData }
+        /// What only the member's own agent has observed.
+        enum PrivateFact: CaseIterable {
+            case none, failedPromotion, conflictingTimeline, restoredWithoutLeader, awaitingSnapshot
+        }
 
         var name: MemberName = ""
         var server = Server.replica
@@ -24,6 +28,11 @@ struct SmallCluster: Sendable {
         var isPodDisrupted = false
         var hasBacklog = false
         var runsPatroni = false
+        var privateFact = PrivateFact.none
+        var hasSealed = false
+
+        /// A member whose timeline has the recorded ID, but another origin, reports the preceding ID.
+        var reportedTimeline: UInt32 { privateFact == .conflictingTimeline && timeline == 2 ? 1 : timeline }
     }
 
     enum Mode: CaseIterable { case asynchronous, synchronous, quorumOfNone, quorumOfOne, quorumOfTwo }
@@ -39,6 +48,9 @@ struct SmallCluster: Sendable {
     var mode = Mode.asynchronous
     var request = Request.none
     var hasDCSLostChanges = false
+    var allowsOlderTimeline = false
+    /// A standby cluster is always asynchronous.
+    var isStandbyCluster = false
 
     var quorum: Int { mode == .quorumOfOne ? 1 : mode == .quorumOfTwo ? 2 : 0 }
     var standbys: [Node] { mode == .asynchronous ? [] : nodes.dropFirst().filter { $0.listing != .unlisted } }
@@ -49,7 +61,8 @@ struct SmallCluster: Sendable {
     var settings: ClusterSettings {
         var settings = ClusterSettings()
         settings.synchronousMode = mode == .asynchronous ? .off : mode == .synchronous ? .on : .quorum
-        settings.isFailsafeModeEnabled = true
+        (settings.isFailsafeModeEnabled, settings.allowsOlderTimeline) = (true, allowsOlderTimeline)
+        if isStandbyCluster { settings.standbyCluster = StandbyClusterSource(["host": "remote"]) }
         return settings
     }
 
@@ -81,7 +94,7 @@ struct SmallCluster: Sendable {
             case .cloning: .withoutServer(node.name, .creatingReplica)
             case .starting: .withoutServer(node.name, .starting)
             case .primary: .primary(node.name, at: node.lsn)
-            case .replica: .standby(node.name, at: node.lsn, timeline: node.timeline)
+            case .replica: .standby(node.name, at: node.lsn, timeline: node.reportedTimeline)
             }
         return status.with {
             ($0.hasWatchdogFailed, $0.site) = (node.obstacle == .watchdog, site(of: node))
@@ -108,6 +121,17 @@ struct SmallCluster: Sendable {
         if node.isReturning {
             state.update(with: Observation.crashedPrimary.noLease.with { $0.nameConflict = .lockHeldByOtherAgent })
         }
+        switch node.privateFact {
+        case .none: break
+        case .failedPromotion: state.raceBackoffUntil = .start - yielded + settings.ttl
+        case .conflictingTimeline:
+            observation.lastTimelineSwitch = .init(timeline: Timeline(1), switchpoint: LSN(60), reason: "")
+        case .restoredWithoutLeader: observation.wasRestoredWithoutLeader = mode == .asynchronous ? true : nil
+        case .awaitingSnapshot:
+            var running = server.running
+            running?.loginRefusal = .awaitingSnapshot
+            observation.server = running.map(ServerStatus.running) ?? server
+        }
         (state.leaderLockFreeSince, state.yieldingSince) = (.start - yielded, .start - yielded)
         facts.peers = nodes.filter { $0.name != node.name }.map(status)
         return Situation(observation, state, facts)
@@ -119,7 +143,8 @@ struct SmallCluster: Sendable {
     private func member(_ node: Node) -> Member {
         var member = Member.replica(node.name).tagged("failover_priority", .int(Int64(node.priority)))
         if node.obstacle == .noFailoverTag { member = member.tagged("nofailover") }
-        (member.position, member.timeline) = (node.server == .replica ? LSN(node.lsn) : nil, Timeline(node.timeline))
+        member.position = node.server == .replica ? LSN(node.lsn) : nil
+        member.timeline = Timeline(node.reportedTimeline)
         member.state = node.server == .cloning ? .creatingReplica : node.server == .starting ? .starting : .running
         member.sealedFailoverStatus = node.runsPatroni ? nil : SealedFailoverStatus()
         member.rebuild = node.isRebuilding ? RebuildProgress(.replay) : nil
