@@ -212,6 +212,7 @@ struct WhatIfSimulation {
             dcs: seesDCS ? .cluster(dcs) : .unreachable(Self.outageError),
             lastClusterWithLeader: player.lastClusterWithLeader, dataDirectory: player.directory, server: player.server,
             job: player.job, lease: player.lease.currentLease, mayBootstrap: false)
+        if case .held(let end) = player.lease.currentLease { observation.leaseExtendedAt = end - settings.ttl }
         observation.site = player.site
         observation.watchdogProblem = player.watchdogProblem
         observation.failsafe = FailsafeView(

@@ -64,6 +64,8 @@ package struct Observation: Sendable, Hashable, Codable {
     package var savedUnfencedLeader: Member?
     /// Since when PostgreSQL has not responded to any query, including those between cycles.
     package var serverUnresponsiveSince: Moment?
+    /// See ``LeaderLease/extendedAt``.
+    package var leaseExtendedAt: Moment?
 
     private enum CodingKeys: String, CodingKey {
         case now, wallTime, me, tags, site, settings, dcs = "store", lastClusterWithLeader, dataDirectory = "directory",
@@ -75,7 +77,7 @@ package struct Observation: Sendable, Hashable, Codable {
         case failsafe, sealedFailover = "sealing", nameConflict, dcsRollback = "rollback", hasPendingPromotionRequest =
             "hasPromotionRequest", postgresSuspendedSince = "suspendedSince", isUnconfirmedClone,
             needsHandoverPreparation, isHandoverPrepared, failedUpstream, savedUnfencedLeader, wasRestoredWithoutLeader
-        case backupReplayFailure, backupReplayTarget, serverUnresponsiveSince
+        case backupReplayFailure, backupReplayTarget, serverUnresponsiveSince, leaseExtendedAt
     }
 
     package init(

@@ -38,12 +38,11 @@ enum DCSOutageRules {
                 """
             ) {
                 situation in
-                guard risksSplitBrain(situation), situation.remainingLease > situation.shutdownMarginBeforeLeaseExpiry,
-                    case .unreachable(let failure) = situation.observation.dcs
-                else { return nil }
-                return .endCycle(
-                    .dcsUnreachableLeaseValid(left: situation.remainingLease, failure),
-                    again: min(.seconds(1), situation.remainingLease - situation.shutdownMarginBeforeLeaseExpiry))
+                guard risksSplitBrain(situation), case .unreachable(let failure) = situation.observation.dcs else {
+                    return nil
+                }
+                return situation.decisionToWaitForDCS(
+                    because: .dcsUnreachableLeaseValid(left: situation.remainingLease, failure), again: .seconds(1))
             },
             Rule(
                 "free-the-hands",
@@ -59,7 +58,9 @@ enum DCSOutageRules {
                 "lease-ends",
                 """
                 If the DCS is unreachable and the leader lock is about to expire, the agent demotes the primary, \
-                because another member can take over once the lock has expired (HA-041).
+                because another member can take over once the lock has expired (HA-041). A primary that reaches no member \
+                and has no synchronous standby is demoted loop_wait plus retry_timeout after its last renewal, because the \
+                failover would lose its further commits.
                 """
             ) {
                 situation in

@@ -70,13 +70,10 @@ enum FailsafeRules {
                 keeps running. The agent retries both the DCS and the request (HA-408).
                 """
             ) { situation in
-                guard let responses = situation.facts.failsafeResponses,
-                    situation.remainingLease > situation.shutdownMarginBeforeLeaseExpiry
-                else { return nil }
-                return .endCycle(
-                    .failsafeNotAccepted(left: situation.remainingLease, responses.objections),
-                    again: min(.milliseconds(500), situation.remainingLease - situation.shutdownMarginBeforeLeaseExpiry)
-                )
+                guard let responses = situation.facts.failsafeResponses else { return nil }
+                return situation.decisionToWaitForDCS(
+                    because: .failsafeNotAccepted(left: situation.remainingLease, responses.objections),
+                    again: .milliseconds(500))
             },
         ])
 

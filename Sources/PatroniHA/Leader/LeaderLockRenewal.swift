@@ -40,13 +40,10 @@ enum LeaderLockRenewal {
                 """
             ) {
                 situation in
-                guard case .unknown(let failure)? = situation.facts.lockRenewal,
-                    situation.remainingLease > situation.shutdownMarginBeforeLeaseExpiry
-                else {
-                    return nil
-                }
-                return .endCycle(
-                    .dcsUnreachableLeaseValid(left: situation.remainingLease, failure), again: .milliseconds(500))
+                guard case .unknown(let failure)? = situation.facts.lockRenewal else { return nil }
+                return situation.decisionToWaitForDCS(
+                    because: .dcsUnreachableLeaseValid(left: situation.remainingLease, failure),
+                    again: .milliseconds(500))
             },
             Rule(
                 "cancel-promotion",

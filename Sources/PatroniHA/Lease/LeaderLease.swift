@@ -19,6 +19,8 @@ import PatroniSupport
 /// (HA-382).
 package struct LeaderLease: Sendable, Hashable {
     package private(set) var currentLease = Lease.none
+    /// When the request that last extended the lease was sent.
+    package private(set) var extendedAt: Moment?
     /// The DCS state at the time when this member last tried to acquire the leader lock. The value is cleared when the
     /// leader race is over.
     package private(set) var raceSnapshot: LeaderRaceSnapshot?
@@ -172,7 +174,7 @@ package struct LeaderLease: Sendable, Hashable {
         case .held(let validity):
             grantedDuration = min(validity, ttl)
             currentLease = .held(until: request.sentAt + min(validity, ttl))
-            (failsafePromise, failsafeAgreedUntil) = (nil, nil)
+            (extendedAt, failsafePromise, failsafeAgreedUntil) = (request.sentAt, nil, nil)
         case .lostTo:
             currentLease = .none
             raceSnapshot = nil
@@ -215,7 +217,9 @@ package struct LeaderLease: Sendable, Hashable {
         // Ignore the responses if the lease was given up after the failsafe request was sent.
         guard request.leaseGeneration == leaseGeneration else { return .none }
         currentLease = responses.extendedLease(currentLease, sentAt: request.sentAt, receivedAt: now, settings)
-        if responses.haveAllAccepted, case .held(let end) = currentLease { failsafeAgreedUntil = end }
+        if responses.haveAllAccepted, case .held(let end) = currentLease {
+            (extendedAt, failsafeAgreedUntil) = (request.sentAt, end)
+        }
         updateDeadlines()
         return currentLease
     }

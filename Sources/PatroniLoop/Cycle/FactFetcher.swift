@@ -75,6 +75,7 @@ final class FactFetcher {
         // A leader that is known to be unresponsive is not queried, because its timeout would delay the failover.
         let unresponsive = leaderMonitor.unresponsiveLeader
         let skipped = others.filter { $0.name == unresponsive }.map { PeerStatus(name: $0.name, response: nil) }
-        return await peers.status(of: others.filter { $0.name != unresponsive }, by: now + .seconds(2)) + skipped
+        return await peers.status(of: others.filter { $0.name != unresponsive }, by: now + Situation.peerQueryTimeout)
+            + skipped
     }
 }

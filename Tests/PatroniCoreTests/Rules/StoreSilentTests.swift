@@ -8,6 +8,12 @@ import Testing
 @testable import PatroniSupport
 
 @Suite("Store silent") struct StoreSilentTests {
+    private static func renewed(secondsAgo: Int) -> Observation {
+        Observation.primary.storeSilent.lease(60).with {
+            ($0.leaseExtendedAt, $0.lastClusterWithLeader) = ($0.now - .seconds(secondsAgo), .healthy)
+        }
+    }
+
     static let rows: [Row] = [
         Row(
             "paused: a primary goes on without the store, lease or no lease", .primary.paused.storeSilent.noLease,
@@ -29,6 +35,18 @@ import Testing
         Row(
             "a primary with a lease goes on writing", .primary.storeSilent.lease(12), fires: "store-silent/lease-valid",
             then: .settles(.dcsUnreachableLeaseValid(left: .seconds(12), .noAnswer))),
+        Row(
+            "an isolated primary stops when its renewal is overdue", renewed(secondsAgo: 20),
+            world: { $0.peers = [.silent("beta"), .silent("gamma")] }, fires: "store-silent/lease-ends",
+            then: .begins(.demote(.withoutDCS))),
+        Row(
+            "an isolated primary does not stop before Patroni would", renewed(secondsAgo: 19),
+            world: { $0.peers = [.silent("beta"), .silent("gamma")] }, fires: "store-silent/lease-valid",
+            then: .settles(.dcsUnreachableLeaseValid(left: .seconds(60), .noAnswer))),
+        Row(
+            "a primary that reaches a member uses its whole lease", renewed(secondsAgo: 20),
+            world: { $0.peers = [.silent("beta"), .standby("gamma")] }, fires: "store-silent/lease-valid",
+            then: .settles(.dcsUnreachableLeaseValid(left: .seconds(60), .noAnswer))),
         Row(
             "a primary whose lease is about to end stops, in time to be down before it ends",
             .primary.storeSilent.lease(4),
