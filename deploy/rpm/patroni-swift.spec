@@ -22,6 +22,7 @@ Provides: patroni = 4.1.5
 Conflicts: patroni
 Requires: util-linux
 Requires(pre): shadow-utils
+Requires(post): coreutils util-linux
 Recommends: etcd
 Recommends: iproute
 Recommends: openssl
@@ -53,6 +54,11 @@ getent passwd postgres > /dev/null ||
     useradd -r -o -u 26 -g postgres -M -d /var/lib/pgsql -s /bin/bash -c "PostgreSQL Server" postgres
 
 %post
+if [ ! -e /etc/patroni ]; then
+    mkdir -m 750 /etc/patroni && chgrp postgres /etc/patroni
+elif [ "$1" = 1 ] && ! runuser -u postgres -- test -r /etc/patroni/.; then
+    echo 'WARNING: user "postgres" cannot read directory "/etc/patroni". HINT: If the agent runs as that user, give it read and execute permission.' >&2
+fi
 # PGDG's unit reads only patroni.yml. Other files that were next to it must not become part of the configuration.
 if [ "$1" = 1 ] && [ -e /etc/patroni/patroni.yml ] && [ ! -e /var/lib/patroni/machine.json ] &&
     [ ! -e /etc/systemd/system/patroni.service ] &&
@@ -105,7 +111,8 @@ for directory in /etc/patroni /etc/patroni-etcd /var/lib/patroni; do
 done
 
 %files
-%dir %attr(750, root, postgres) /etc/patroni
+# rpm would reset the mode and the owners of an existing directory, so a scriptlet creates this one.
+%ghost %dir %attr(750, root, postgres) %verify(not mode user group) /etc/patroni
 # needrestart is optional, so this package also owns its directories.
 %dir /etc/needrestart
 %dir /etc/needrestart/conf.d
