@@ -9,9 +9,10 @@ package struct SyncState: Sendable, Hashable, Codable {
     package var standbys: [MemberName]
     /// The value of `synchronous_cross_site` when the key was written, or nil for `any`. Patroni reads it (NEXT-038).
     package var crossSiteMode: CrossSiteMode?
+    package var fallback: SyncFallback?
     package var version: KeyVersion?
 
-    private enum CodingKeys: String, CodingKey { case leader, quorum, standbys, crossSiteMode, version }
+    private enum CodingKeys: String, CodingKey { case leader, quorum, standbys, crossSiteMode, fallback, version }
 
     package static let none = SyncState(leader: nil, quorum: 0, standbys: [], version: nil)
 
@@ -42,6 +43,7 @@ package struct SyncState: Sendable, Hashable, Codable {
                 ? .null : .string(standbys.map(\.text).sorted().joined(separator: ",")),
         ]
         out["cross_site_mode"] = crossSiteMode.map { .string($0.rawValue) }
+        out["fallback"] = fallback.map { .string($0.storedText) }
         return out
     }
 
@@ -58,6 +60,8 @@ package struct SyncState: Sendable, Hashable, Codable {
         // Clamp the quorum to 32 bits, so that arithmetic on it in the rules cannot overflow.
         quorum = Int(Int32(clamping: number?.int ?? number?.string.flatMap { Int64($0) } ?? 0))
         standbys = (parsed["sync_standby"]?.string ?? "").split(separator: ",").map { MemberName(String($0)) }
+        fallback = parsed["fallback"]?.string.flatMap(SyncFallback.init(stored:))
+        if fallback?.newLeader != leader || !standbys.isEmpty { fallback = nil }
     }
 }
 

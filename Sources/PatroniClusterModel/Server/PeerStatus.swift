@@ -79,6 +79,8 @@ package struct PeerResponse: Sendable, Hashable, Codable {
     /// Whether the member was the leader, was rebooted or fenced, and has not been replaced. Patroni and older
     /// builds do not report it.
     package var isRecoveringAsLeader: Bool?
+    /// Whether the member's last promotion has failed within `ttl`. Patroni and older builds do not report it.
+    package var hasFailedPromotion: Bool?
     /// True if the agent has not reached the DCS since it started, and otherwise nil. Patroni serves no API in that state.
     /// `dcsLastSeen` does not imply this, because its 0 also means that the time was not reported.
     package var hasNeverReachedDCS: Bool?
@@ -87,7 +89,7 @@ package struct PeerResponse: Sendable, Hashable, Codable {
         case isInRecovery, position, timeline, tags, hasWatchdogFailed, dcsLastSeen, isReceivingWAL = "isReceiving",
             systemIdentifier
         case failsafePromiseRecipient = "failsafeLeader", site, isUnconfirmedClone, syncBeforeDCSRestore, replacedData
-        case replayedPosition, isReplayBlocked, isRecoveringAsLeader, hasNeverReachedDCS, state
+        case replayedPosition, isReplayBlocked, isRecoveringAsLeader, hasNeverReachedDCS, state, hasFailedPromotion
     }
 
     package init(
@@ -121,6 +123,7 @@ package struct PeerResponse: Sendable, Hashable, Codable {
         replayedPosition = wal?["replayed_location"]?.int.flatMap(LSN.init(number:))
         isReplayBlocked = page["replay_blocked"]?.bool
         isRecoveringAsLeader = page["recovering_leader"]?.bool
+        hasFailedPromotion = page["promotion_failed"]?.bool
         timeline = page["timeline"]?.int.flatMap(Timeline.init(number:))
         tags = Tags(page["tags"]?.object ?? JSONObject())
         site = Site(named: page["site"]?.string)

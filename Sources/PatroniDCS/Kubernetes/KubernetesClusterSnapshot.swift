@@ -49,7 +49,7 @@ struct KubernetesClusterSnapshot: Sendable {
         }
         if let sync {
             let state = Self.annotationsAsJSON(
-                of: sync, named: ["leader", "quorum", "sync_standby", "cross_site_mode"])
+                of: sync, named: ["leader", "quorum", "sync_standby", "cross_site_mode", "fallback"])
             keys[ClusterKey.sync] = StoredKey(value: state.text(), version: sync.version)
             // The successor list is stored in the same object as `/sync`, so that RBAC Roles do not have to grant
             // access to an additional object.
@@ -120,6 +120,7 @@ enum KubernetesAnnotations {
             KubernetesMetadataEntry("quorum", state.leader == nil ? nil : String(state.quorum)),
             KubernetesMetadataEntry("sync_standby", standbys.isEmpty ? nil : standbys),
             KubernetesMetadataEntry("cross_site_mode", state.crossSiteMode?.rawValue),
+            KubernetesMetadataEntry("fallback", state.fallback?.storedText),
         ]
     }
 }

@@ -86,6 +86,8 @@ struct Candidate: Sendable, Hashable {
                 .taggedNoFailover
             } else if hasWatchdogFailed {
                 .watchdogUnusable("the member reports a watchdog failure")
+            } else if response?.hasFailedPromotion == true, cluster.failover?.isManualFailover(to: name) != true {
+                .backingOffAfterFailedPromotion
             } else if response?.hasNeverReachedDCS == true, isPastReconnection {
                 .cannotBePromoted(.withoutDCS)
             } else {

@@ -13,6 +13,7 @@ extension Election {
         func isWithin(_ span: Duration) -> Bool { elapsed.map { $0 < span } ?? false }
         var cluster = cluster
         cluster.failover = request
+        if cluster.leaderName != cluster.sync.leader { cluster.sync = cluster.sync.includingFallback }
         // The agents do not reconnect simultaneously after a DCS outage, so each gets the time for one more attempt.
         let isPastReconnection = !isWithin(settings.loopWait + settings.retryTimeout)
         self.init(
@@ -79,11 +80,6 @@ extension Election {
         if case .watchdogUnusable? = own.obstacle {
             own.obstacle = situation.watchdogProblem.map { .watchdogUnusable($0) }
         }
-        if situation.remaining(of: .zero, since: situation.ruleState.raceBackoffUntil) != nil,
-            request?.isManualFailover(to: own.name) != true
-        {
-            own.obstacle = .backingOffAfterFailedPromotion
-        }
     }
 
     private mutating func addFormerLeader(_ situation: Situation, _ cluster: Cluster) {
@@ -139,6 +135,7 @@ extension Situation {
         response.replayedPosition = runningServer?.standby?.replayed
         response.isUnconfirmedClone = observation.isUnconfirmedClone
         response.isRecoveringAsLeader = isReturningLeader
+        response.hasFailedPromotion = ruleState.hasFailedPromotion(at: observation.now)
         return PeerStatus(name: me, response: response)
     }
 }

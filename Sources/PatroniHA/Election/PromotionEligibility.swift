@@ -40,11 +40,15 @@ package struct PromotionEligibility: Sendable, Hashable {
     /// Whether a replica must report the tag `nofailover`, because it refuses its own promotion but has the highest LSN.
     /// Patroni compares only LSNs, and would wait for that replica indefinitely. It also ignores the vote of a member with
     /// that tag, so a replica that is behind another candidate does not report it.
-    package func mustWithdraw(_ name: MemberName, at position: LSN, on timeline: Timeline?, isUnconfirmedClone: Bool)
+    package func mustWithdraw(
+        _ name: MemberName, at position: LSN, on timeline: Timeline?, isUnconfirmedClone: Bool,
+        hasFailedPromotion: Bool = false
+    )
         -> Bool
     {
         guard let cluster, cluster.isLeaderLockFree, !settings.isStandbyCluster, cluster.failover?.candidate != name
         else { return false }
+        if hasFailedPromotion, settings.synchronousMode != .quorum { return true }
         let recorded = cluster.timeline ?? Timeline(1)
         let isOutdated = timeline ?? recorded < recorded && cluster.sync.leader?.matches(name) != true
         let rivals = cluster.members.filter {

@@ -30,7 +30,9 @@ enum QuorumVoterDisconnection {
 
     /// The quorum in `/sync` applies until a leader changes it, even if the replication mode has changed since.
     private static func isVoter(_ name: MemberName, _ situation: Situation) -> Bool {
-        guard situation.settings.isSynchronous, let sync = situation.cluster?.sync else { return false }
+        guard situation.settings.isSynchronous, let sync = situation.cluster?.sync.includingFallback else {
+            return false
+        }
         return sync.hasStandby(name) && (situation.settings.synchronousMode == .quorum || sync.quorum != 0)
     }
 

@@ -83,6 +83,12 @@ struct RequiredPosition: Sendable, Hashable {
         if let recorded = timelineBeforeRollback, let own = candidate.timeline, own < recorded {
             return .olderTimeline(own: own, recorded: recorded)
         }
+        // Once its successor might have been promoted, a former leader's LSN cannot be compared with those of the voters.
+        if sync.fallback?.formerLeader == candidate.name, !sync.standbys.isEmpty, let newestKnownTimeline,
+            timeline(of: candidate) < newestKnownTimeline
+        {
+            return .olderTimeline(own: candidate.timeline, recorded: newestKnownTimeline)
+        }
         guard recordedTimeline > Timeline(1), !isLeaderInSyncKey(candidate) else { return nil }
         let isRefused =
             candidate.timeline == nil

@@ -14,6 +14,9 @@ extension RuleState {
             ?? (hasRebooted || wasFenced == true && observation.server == .stopped ? observation.now : nil)
     }
 
+    /// Whether this member stays out of elections, because its last promotion has just failed.
+    package func hasFailedPromotion(at now: Moment) -> Bool { now < raceBackoffUntil ?? now }
+
     /// Whether the other members have to wait for this member's crash recovery before they elect a leader. They give it
     /// `primary_start_timeout`, as they would if it had kept the lock (HA-148).
     package func isRecoveringAsLeader(at now: Moment, _ settings: ClusterSettings) -> Bool {

@@ -143,11 +143,18 @@ package struct Promotion: Sendable, Hashable {
                 : QuorumStateAfterPromotion(SyncState(leader: me, standbys: [], version: sync.version), me: me)
         }
 
-        /// The value to write to `/sync` before the promotion.
-        package var syncValueToWrite: SyncState { syncStateAfterPromotion.sync }
+        /// The value to write to `/sync` before the promotion. If the other voters are one too few for an election, the
+        /// former leader can supply the last vote, because the first commits wait for one of those voters.
+        package var syncValueToWrite: SyncState {
+            var value = syncStateAfterPromotion.sync
+            if isQuorum, sync.quorum > 0, sync.quorum == sync.standbys.count - 1 {
+                value.fallback = SyncFallback(replacing: sync, with: me)
+            }
+            return value
+        }
 
         /// Whether the very first commit must wait for a standby, because strict mode is on or `/sync` lists standbys.
-        var needsSynchronousStandby: Bool { isStrict || !syncStateAfterPromotion.sync.standbys.isEmpty }
+        var needsSynchronousStandby: Bool { isStrict || !syncValueToWrite.includingFallback.standbys.isEmpty }
 
         package var standbyNames: SynchronousNames {
             let takeover = syncStateAfterPromotion
@@ -198,7 +205,7 @@ package struct Promotion: Sendable, Hashable {
             self.synchronousInputs = terms
             step =
                 terms.isSynchronous
-                ? .writeSync(terms.syncStateAfterPromotion.sync, ifVersion: terms.sync.version)
+                ? .writeSync(terms.syncValueToWrite, ifVersion: terms.sync.version)
                 : .setSynchronousStandbyNames(nil)
         case (.checkForInterveningLeader, .interveningLeader(let change)):
             releaseLockAndFinish(with: .postponed("another member has been the leader since the election: \(change)"))

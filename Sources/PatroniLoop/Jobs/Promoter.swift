@@ -208,6 +208,14 @@ final class Promoter {
             syncPlanner.recordWrite(of: state, .written(nil))
             return .syncWritten(.written(nil), isOurs: true)
         }
+        var version = version
+        // The version of the key that this member has written with its takeover is not known yet.
+        if lease.current.raceSnapshot?.syncWrittenInSealedFailover != nil {
+            do throws(DCSError) {
+                let latest = try await dcs.readLatestCluster(by: lease.dcsRequestDeadline())
+                if latest.leaderName == me, latest.sync.leader == me { version = latest.sync.version }
+            } catch { return .syncWritten(.unknown(error), isOurs: false) }
+        }
         let outcome = await syncReplication.writeSyncKey(state, ifVersion: version)
         // A conflict counts as success if `/sync` already names this member as the leader. In that case an earlier
         // write by this member succeeded, but its response was lost.

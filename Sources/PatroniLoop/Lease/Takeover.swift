@@ -24,13 +24,15 @@ enum Takeover: Sendable {
         } else if cluster.sync.leader?.matches(me) == true {
             self = .viaSyncKey(cluster.sync.unversioned, sealed: cluster.sync, version: version)
         } else {
-            let sealed = cluster.syncStateReducedToSealedStandbys(and: me).safeToPublish(
-                isFirstCommitSynchronous: hasStandbyNames)
+            let old = cluster.syncStateReducedToSealedStandbys(and: me)
+            let sealed = old.safeToPublish(isFirstCommitSynchronous: hasStandbyNames)
             let terms = Promotion.SynchronousReplicationInputs(
                 me: me, site: cluster.member(me)?.site, members: cluster.members, settings: settings, sync: sealed,
                 supportsQuorumCommit: true)
-            self = .viaSyncKey(
-                terms.syncValueToWrite.recording(settings.crossSiteMode), sealed: sealed, version: version)
+            var value = terms.syncValueToWrite.recording(settings.crossSiteMode)
+            // `pre_promote` can still fail. The promotion removes this fallback before the first commit.
+            if value.includingFallback.standbys.isEmpty { value.fallback = SyncFallback(replacing: old, with: me) }
+            self = .viaSyncKey(value, sealed: sealed, version: version)
         }
     }
 

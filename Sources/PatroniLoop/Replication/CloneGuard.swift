@@ -28,7 +28,7 @@ final class CloneGuard {
     /// Whether `/sync` lists, or might list, this member for data that it no longer has.
     var isListedForPreviousData: Bool {
         postgres.latest.isUnconfirmedClone && config.settings.isSynchronous && !postgres.status.isPrimary
-            && cluster.current.map { $0.sync.contains(config.memberName) } ?? true
+            && cluster.current.map { $0.sync.includingFallback.contains(config.memberName) } ?? true
     }
 
     /// With asynchronous replication, a clone stays unconfirmed until the cluster has a leader again.
@@ -41,7 +41,7 @@ final class CloneGuard {
     /// Confirms a running clone if `/sync` does not list it. Any later entry then refers to the new data.
     func confirmIfUnlisted() async {
         guard postgres.latest.isUnconfirmedClone, let server = postgres.status.running, let state = cluster.current,
-            server.isPrimary || !state.sync.contains(config.memberName), !wasRestoredWithoutLeader
+            server.isPrimary || !state.sync.includingFallback.contains(config.memberName), !wasRestoredWithoutLeader
         else { return }
         if await bootstrapper.confirmClone(by: time.now + .seconds(1)) { postgres.recordCloneConfirmed() }
     }

@@ -91,7 +91,7 @@ final class SyncPlanner {
     }
 
     private func listsOnlyThisLeader(_ sync: SyncState) -> Bool {
-        sync.leader?.matches(me) == true && sync.standbys.isEmpty
+        sync.leader?.matches(me) == true && sync.includingFallback.standbys.isEmpty
     }
 
     /// Returns how soon `standbys` must be checked again: within a second, or when the heartbeats of one of them time out.

@@ -113,11 +113,15 @@ final class SyncReplicationManager {
                 return .milliseconds(100)
             }
             guard let status = await queryStatus() else { return retryDelay }
-            switch syncPlanner.nextStep(in: state, status: status) {
+            var step = syncPlanner.nextStep(in: state, status: status)
+            if state.sync.fallback != nil, state.sync.leader == me, endsFallback(step) {
+                step = .writeSyncKey(state.sync.unversioned, because: .invalidatingPendingWrite)
+            }
+            switch step {
             case .noChangeNeeded: return nil
             case .restoreConfiguredStandbyNames: return await restoreConfiguredStandbyNames() ? nil : .seconds(1)
             case .writeSyncKey(let sync, let cause):
-                guard await publish(sync, replacing: state.sync, because: cause) else {
+                guard await publish(sync.withoutFallback, replacing: state.sync, because: cause) else {
                     await resumeCommitsWithoutDCS()
                     return .seconds(1)
                 }
@@ -128,6 +132,15 @@ final class SyncReplicationManager {
             if now >= deadline { return .seconds(1) }
         }
         return nil
+    }
+
+    /// A ``SyncFallback`` holds only while commits wait for the standbys of the promotion.
+    private func endsFallback(_ step: SynchronousReplication.Step) -> Bool {
+        switch step {
+        case .writeSyncKey: false
+        case .setSynchronousStandbyNames, .restoreConfiguredStandbyNames: true
+        case .noChangeNeeded, .waitForStandbys: now >= syncPlanner.standbyReconnectDeadline ?? now
+        }
     }
 
     /// In strict mode, lets a standby that has returned confirm commits although `/sync` cannot be written.
@@ -307,7 +320,7 @@ final class SyncReplicationManager {
             // In maintenance mode, a primary without a lease leaves an empty `/sync` unchanged. Its name in the key could prevent
             // the promotion of other members.
             if current.isEmpty, !lease.isValid { return current }
-            let state = current.isEmpty ? SyncState(leader: me, standbys: []) : current.unversioned
+            let state = current.isEmpty ? SyncState(leader: me, standbys: []) : current.unversioned.withoutFallback
             switch await writeSyncKey(state, ifVersion: current.version) {
             case .written: return state
             case .conflict:
@@ -335,8 +348,9 @@ final class SyncReplicationManager {
         {
             return .withoutStandby(settings)
         }
-        let unlisted = others.map(\.name).filter { !state.sync.hasStandby($0) }
-        return .waitingForAll(of: state.sync.standbys.filter { !$0.matches(me) } + unlisted)
+        let listed = state.sync.fallback?.standbys ?? state.sync.standbys
+        let unlisted = others.map(\.name).filter { !listed.contains(where: $0.matches) }
+        return .waitingForAll(of: listed.filter { !$0.matches(me) } + unlisted)
     }
 }
 

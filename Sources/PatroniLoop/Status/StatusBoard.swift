@@ -125,6 +125,7 @@ final class StatusBoard {
         snapshot.failsafeLeader = lease.current.failsafePromise?.leader
         snapshot.duplicateMemberNameWarning = duplicates.duplicateAgentWarning
         snapshot.isUnconfirmedClone = cloneGuard.isListedForPreviousData
+        snapshot.hasFailedPromotion = ruleState.current.hasFailedPromotion(at: rateLimiter.lastCycleStart)
         snapshot.isRecoveringAsLeader = ruleState.current.isRecoveringAsLeader(at: rateLimiter.lastCycleStart, settings)
         // Without DCS access, this member would not notice that a leader has rewritten the key.
         if cluster.current != nil, let sync = cluster.rollbackDetector.rollback?.syncBeforeRollback, !sync.isEmpty {

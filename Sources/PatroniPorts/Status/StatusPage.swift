@@ -60,7 +60,9 @@ package enum StatusPage {
         var tags = snapshot.tags.valuesForMemberKey
         if let server = snapshot.server.running, !server.isPrimary,
             PromotionEligibility(snapshot.cluster, snapshot.settings).mustWithdraw(
-                snapshot.name, at: server.position, on: server.timeline, isUnconfirmedClone: snapshot.isUnconfirmedClone
+                snapshot.name, at: server.position, on: server.timeline,
+                isUnconfirmedClone: snapshot.isUnconfirmedClone,
+                hasFailedPromotion: snapshot.hasFailedPromotion
             )
         {
             (tags["nofailover"], tags["failover_priority"]) = (true, nil)
@@ -81,6 +83,7 @@ package enum StatusPage {
         if let program = snapshot.programVersion { out["program"] = program.json }
         if let restart = snapshot.scheduledRestart { out["scheduled_restart"] = .object(restart.json) }
         if snapshot.isUnconfirmedClone { out["unconfirmed_clone"] = true }
+        if snapshot.hasFailedPromotion { out["promotion_failed"] = true }
         if snapshot.isRecoveringAsLeader { out["recovering_leader"] = true }
         if let sync = snapshot.syncBeforeDCSRestore { out["sync_before_dcs_restore"] = .object(sync.json) }
         if let replaced = snapshot.replacedData { out[ReplacedData.statusPageKey] = try? JSON(encoding: replaced) }

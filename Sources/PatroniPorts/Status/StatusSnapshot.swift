@@ -87,6 +87,8 @@ package struct StatusSnapshot: Sendable, Hashable {
     package var isUnconfirmedClone = false
     /// See ``PeerResponse/isRecoveringAsLeader``.
     package var isRecoveringAsLeader = false
+    /// See ``PeerResponse/hasFailedPromotion``.
+    package var hasFailedPromotion = false
     /// The `/sync` value from before a DCS restore, until a leader has rewritten the key.
     package var syncBeforeDCSRestore: SyncState?
     package var replacedData: ReplacedData?

@@ -127,7 +127,7 @@ extension SmallCluster {
     private func isEvidentlyPromotable(_ node: Node) -> Bool {
         let allowsAnyTimeline = isStandbyCluster || allowsOlderTimeline && mode == .asynchronous && !hasDCSLostChanges
         guard node.obstacle == .none, node.lsn != Self.lsns[0], !isClone(node), !node.isRebuilding,
-            ![.conflictingTimeline, .restoredWithoutLeader].contains(node.privateFact),
+            ![.failedPromotion, .conflictingTimeline, .restoredWithoutLeader].contains(node.privateFact),
             !nodes.contains(where: { $0.server == .primary }),
             allowsAnyTimeline
                 || node.timeline == Self.recordedTimeline && nodes.allSatisfy({ $0.timeline <= node.timeline })

@@ -9,7 +9,7 @@ struct SmallCluster: Sendable {
         enum Server: CaseIterable { case replica, unreachable, cloning, starting, primary }
         enum Obstacle: CaseIterable { case none, noFailoverTag, watchdog, missingFromFailsafeKey }
         enum Listing: CaseIterable { case listed, unlisted, listedForReplacedData }
-        /// What only the member's own agent has observed.
+        /// What only the member's own agent has observed. It reports a failed promotion to the others.
         enum PrivateFact: CaseIterable {
             case none, failedPromotion, conflictingTimeline, restoredWithoutLeader, awaitingSnapshot
         }
@@ -99,6 +99,7 @@ struct SmallCluster: Sendable {
         return status.with {
             ($0.hasWatchdogFailed, $0.site) = (node.obstacle == .watchdog, site(of: node))
             ($0.isUnconfirmedClone, $0.isRecoveringAsLeader) = (isClone(node), node.isReturning)
+            $0.hasFailedPromotion = node.privateFact == .failedPromotion
             if node.server == .replica { ($0.replayedPosition, $0.isReceivingWAL) = (replayed(node), node.isStreaming) }
         }
     }
@@ -123,7 +124,7 @@ struct SmallCluster: Sendable {
         }
         switch node.privateFact {
         case .none: break
-        case .failedPromotion: state.raceBackoffUntil = .start - yielded + settings.ttl
+        case .failedPromotion: state.raceBackoffUntil = .start + settings.ttl
         case .conflictingTimeline:
             observation.lastTimelineSwitch = .init(timeline: Timeline(1), switchpoint: LSN(60), reason: "")
         case .restoredWithoutLeader: observation.wasRestoredWithoutLeader = mode == .asynchronous ? true : nil

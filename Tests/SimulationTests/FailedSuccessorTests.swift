@@ -1,0 +1,46 @@
+// The member that has replaced a leader fails before it has a synchronous standby, and stays down.
+
+import TestSupport
+import Testing
+
+@testable import PatroniHA
+@testable import PatroniSimulation
+@testable import PatroniSupport
+
+@Suite("Failed successors", .fewAtATime) struct FailedSuccessorTests {
+    /// Returns the number of promotions in a cluster whose preferred standby crashes at `event`.
+    private func promotions(mode: JSON, failingAt event: TriggerEvent, _ change: (inout SimulationPlan) -> Void) async
+        -> Int
+    {
+        var plan = SimulationPlan(seed: 1, mode: .noFaults)
+        plan.members = Array(repeating: SimulationPlan.MemberPlan(), count: 3)
+        plan.members[1].tags = ["failover_priority": 2]
+        plan.dynamicConfiguration = ["ttl": 30, "loop_wait": 10, "retry_timeout": 10, "synchronous_mode": mode]
+        (plan.hasFencer, plan.usesTypicalDurations, plan.startsAgentsSimultaneously) = (true, true, false)
+        (plan.totalDuration, plan.faultsEnd, plan.recoveryDeadline) = (.seconds(200), .seconds(800), .seconds(801))
+        plan.isApplicationIdle = true
+        plan.faults = [
+            PlannedFault(fault: .nodeCrash(1), start: .seconds(60), duration: .seconds(3600), trigger: event)
+        ]
+        change(&plan)
+        let result = await simulate(plan)
+        // The run ends while that standby is still down, so only the check of the final state is allowed to fail.
+        #expect(result.violation?.explanation == "beta's agent has exited")
+        return result.statistics.promotions
+    }
+
+    @Test(arguments: [true, "quorum"] as [JSON])
+    func `the others elect a leader if the winner of a sealed failover fails before its promotion`(mode: JSON) async {
+        let count = await promotions(mode: mode, failingAt: .syncKeyWritten(1)) {
+            $0.faults.append(PlannedFault(fault: .nodeCrash(0), start: .seconds(60), duration: .seconds(10)))
+        }
+        #expect(count == 1)
+    }
+
+    @Test func `the others elect a leader if the candidate of a switchover fails during its promotion`() async {
+        let count = await promotions(mode: "quorum", failingAt: .promotionSignalled(1)) {
+            $0.commands = [PlannedCommand(command: .switchover(to: 1), at: .seconds(60))]
+        }
+        #expect(count == 1)
+    }
+}
