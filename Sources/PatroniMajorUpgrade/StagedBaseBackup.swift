@@ -45,9 +45,10 @@ package struct StagedBaseBackup: Sendable {
         if isStrictlySynchronous { replaced += ["--slot=", "--create-slot"] }
         var arguments = configured.filter { argument in !replaced.contains(where: argument.hasPrefix) }
         if isStrictlySynchronous { arguments.append("--no-slot") }
+        // The password file belongs to the running replica.
         try await layout.workspace.runRequiringSuccess(
             binaries.path(.baseBackup), arguments + mappings, with: binaries,
-            environment: await ServerConfiguration(server).writePassfileAndReturnEnvironment(for: connection),
+            environment: connection["password"].map { ["PGPASSWORD": $0] } ?? [:],
             by: .distantFuture)
     }
 }

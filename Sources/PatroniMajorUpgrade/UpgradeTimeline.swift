@@ -25,9 +25,7 @@ struct UpgradeTimeline: Sendable {
         let data = configuration.layout.dataDirectory
         let local = await offPool { HistoryFile.timelines(in: data.appending("pg_wal")) }
         var number = max(local.reduce(Timeline(1), max).next, reserved ?? Timeline(1))
-        if let command = ServerParameters.recoveryConfiguration(configuration.server)["restore_command"],
-            !command.isEmpty
-        {
+        if let command = configuration.server.restoreCommand {
             while await Self.isArchived(number, command, in: data, binaries, by: deadline) { number = number.next }
         }
         self.number = number
@@ -40,8 +38,8 @@ struct UpgradeTimeline: Sendable {
     ) async -> Bool {
         let copy = AgentFile.archivedHistoryForUpgrade.rawValue
         let line = ArchiveCommand.expand(command, path: copy, file: timeline.rawValue.walFileNameComponent + ".history")
-        let result = try? await binaries.run(
-            "/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "restore", data.string, line],
+        let result = try? await binaries.runArchiveCommand(
+            line, in: data,
             by: min(deadline, SystemClock().now + .seconds(120)))
         return await offPool {
             defer { try? FileTree.remove(data.appending(copy)) }

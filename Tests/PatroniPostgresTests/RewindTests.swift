@@ -83,7 +83,8 @@ import Testing
         }
     }
 
-    @Test func `pg_rewind fetches removed WAL with the restore_command of recovery_conf`() async throws {
+    @Test(arguments: [("cp", nil), (nil, "cp"), ("cp", "false"), ("false", "cp")] as [(String?, String?)])
+    func `pg_rewind fetches removed WAL with either restore_command`(own: String?, ofSource: String?) async throws {
         try await withReplicatingPair { old, new in
             try await new.promote()
             let segment = try #require(try await old.value("SELECT pg_walfile_name(pg_current_wal_lsn())"))
@@ -91,7 +92,12 @@ import Testing
             try await old.stop()
             try #require(rename("\(old.server.files.walDirectory)/\(segment)", "\(old.directory)/\(segment)") == 0)
             var server = old.server
-            server.settings.recoveryConfiguration["restore_command"] = .string("cp \(old.directory)/%f %p")
+            server.settings.recoveryConfiguration["restore_command"] = own.map {
+                .string("\($0) \(old.directory)/%f %p")
+            }
+            server.standbyCluster = ofSource.flatMap {
+                StandbyClusterSource(["restore_command": .string("\($0) \(old.directory)/%f %p")])
+            }
             let rewind = Rewind(server: server, binaries: old.programs, logger: testLogger)
             #expect(await rewind.run(from: ServerAddress(new.endpoint), by: soon(60)) == .rewound)
         }

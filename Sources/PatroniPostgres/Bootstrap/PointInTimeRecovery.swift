@@ -46,7 +46,7 @@ struct PointInTimeRecovery: Sendable {
         options["ident_file"] = desired["ident_file"] ?? server.files.identFile.string
         let restored = OfflineSettingsReader(files: server.files, binaries: binaries)
         if await restored.value("restore_command", by: time.now + .seconds(60)) == "" {
-            options["restore_command"] = ServerParameters.recoveryConfiguration(server)["restore_command"]
+            options["restore_command"] = server.restoreCommand
         }
         return options
     }

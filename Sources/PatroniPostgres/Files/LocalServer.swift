@@ -13,6 +13,13 @@ package struct LocalServer: Sendable, Equatable {
     /// The PostgreSQL version in `server_version_num` format. For a stopped server, this is the version of the
     /// binaries, unless the data directory's PG_VERSION file specifies a different one.
     package var version: Int
+    package var standbyCluster: StandbyClusterSource?
+
+    /// The `restore_command` with which the server runs as a replica, or nil if there is none.
+    package var restoreCommand: String? {
+        let command = standbyCluster?.restoreCommand ?? ServerParameters.recoveryConfiguration(self)["restore_command"]
+        return command?.isEmpty == false ? command : nil
+    }
 
     package var files: ServerFiles { ServerFiles(settings) }
 

@@ -40,6 +40,8 @@ struct ConfigurationChange: Sendable, Hashable {
     var changedFiles: Set<ConfigurationFile> = []
     /// Warnings about values that were omitted or corrected, for the agent's log.
     var warnings: [String] = []
+    /// The contents of postgresql.conf.
+    var text = ""
 
     /// Whether a running server must be reloaded.
     var needsReload: Bool {
@@ -51,10 +53,12 @@ struct ConfigurationChange: Sendable, Hashable {
 
 /// Manages the configuration files of one server.
 package struct ServerConfiguration: Sendable {
-    let server: LocalServer
+    private(set) var server: LocalServer
     /// The lower-case names of the parameters that the installed PostgreSQL supports. A parameter without a built-in
     /// validation rule is accepted if it is listed here.
     let serverSupportedSettingNames: Set<String>
+    /// The values that the `postgres` binary accepts, although the built-in validation rules do not.
+    var valuesAcceptedByServer = Parameters()
     private var files: ServerFiles { server.files }
     private var writer: ServerFileWriter { ServerFileWriter(files: files) }
 
@@ -91,9 +95,12 @@ package struct ServerConfiguration: Sendable {
         var warnings: [String] = []
         let isTrusting = desired.authenticationRules != .configured
         for (name, value) in parameters.sorted where !(isTrusting && name.lowercased() == "hba_file") {
-            let checked = ParameterRules.check(name, value, version: server.version) {
-                serverSupportedSettingNames.contains($0.lowercased())
-            }
+            let checked =
+                valuesAcceptedByServer[name] == value
+                ? .accepted(value)
+                : ParameterRules.check(name, value, version: server.version) {
+                    serverSupportedSettingNames.contains($0.lowercased())
+                }
             if let warning = checked.warning { warnings.append(warning) }
             if let value = checked.value { text += ConfigurationText.setting(name, value) }
         }
@@ -135,16 +142,16 @@ package struct ServerConfiguration: Sendable {
             try createFilesMissingFromCopy(desired.parameters)
         }
         if server.settings.customConfigurationFile == nil { try writer.ensureBaseConfiguration() }
-        var effective = server
+        var effective = self
         if let upstream = desired.recovery?.upstream, upstream["password"] != nil {
             let passfile = try Passfile.write(upstream, for: server)
             record(.passfile, passfile.isChanged)
-            effective.settings.passfile = passfile.path
+            effective.server.settings.passfile = passfile.path
             if let warning = passfile.warning { change.warnings.append(warning) }
         }
-        let (text, warnings) = ServerConfiguration(effective, serverSupportedSettingNames: serverSupportedSettingNames)
-            .text(desired)
+        let (text, warnings) = effective.text(desired)
         change.warnings += warnings
+        change.text = text
         record(.configuration, try writer.writeIfChanged(files.mainConfigurationFile, text))
         if !desired.keepsExistingRecoverySettings {
             let automatic = try? FileReading.text(files.autoConfFile, limit: ServerFileWriter.maximumFileSize)

@@ -172,7 +172,10 @@ final class HealthInspector {
     }
 
     private var invalidParameters: [ClusterProblem] {
-        base.instance.settings.parameters.pairs.compactMap { ParameterRules.warning(about: $0.key, value: $0.value) }
+        let texts = Parameters(base.instance.settings.parameters)
+        return base.instance.settings.parameters.pairs
+            .filter { !base.writer.validator.isAcceptedByServer($0.key, texts[$0.key] ?? "") }
+            .compactMap { ParameterRules.warning(about: $0.key, value: $0.value) }
             .map {
                 ClusterProblem(
                     .invalidParameter, on: name, message: "A parameter of \(name) is not in effect: \($0).",

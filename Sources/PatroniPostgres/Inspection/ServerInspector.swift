@@ -32,10 +32,11 @@ package actor ServerInspector {
     /// SQL that sets a lock timeout shorter than the status query's deadline, so that a locked catalog causes an error
     /// instead of a hang.
     private static let setLockTimeoutSQL = "SET lock_timeout = 1000"
-    /// Keeps the polling out of the statement log. The agent changes the database only in other sessions.
+    /// Keeps the polling out of the statement log and the audit log. The agent changes the database only in other sessions.
     private static let disableStatementLogSQL = """
         SELECT set_config(name, value, false) FROM (VALUES ('log_statement', 'none'), ('log_duration', 'off'),
-         ('log_min_duration_statement', '-1'), ('log_min_duration_sample', '-1'), ('log_transaction_sample_rate', '0'))
+         ('log_min_duration_statement', '-1'), ('log_min_duration_sample', '-1'), ('log_transaction_sample_rate', '0'),
+         ('pgaudit.log', 'none'))
          AS settings (name, value) WHERE current_setting('is_superuser') = 'on'
         """
 

@@ -105,6 +105,7 @@ final class ServerMonitor {
                 restarts.refreshIfReloaded(at: await connections.statusInspector.lastReloadTime)
                 await configuration.reconcileIfDeferred(by: deadline)
             }
+            configuration.repairFilesIfDue()
             // A bootstrap or a manual promotion also creates a primary.
             if running.isPrimary, tracker.runningPostmaster?.pid == observedPID {
                 await configuration.recordRunningAsPrimary()

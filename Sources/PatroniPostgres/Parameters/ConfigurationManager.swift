@@ -38,6 +38,9 @@ final class ConfigurationManager {
     /// back the settings of a replica.
     private var isPrimary = false
     private var isStandbyLeader = false
+    /// When the files are next compared with their wanted contents. It is nil while a comparison is running.
+    private var nextFileRepair: Moment?
+    private var lastRepairFailure: String?
 
     init(_ base: BaseComponents, restarts: PendingRestartTracker, apiReader: APIStatusReader) {
         instance = base.instance
@@ -49,6 +52,7 @@ final class ConfigurationManager {
         log = base.log
         self.restarts = restarts
         self.apiReader = apiReader
+        nextFileRepair = base.time.now
     }
 
     func apply(_ settings: PostgresSettings, cluster: ClusterSettings, force: Bool) async {
@@ -145,6 +149,20 @@ final class ConfigurationManager {
             deferredComparison = nil
             await readBaseline(by: deadline)
             if await reconcile(force: false) { await runReloadCallback() }
+        }
+    }
+
+    /// Repairs the files of the running server in the background, at most once per `loop_wait`.
+    func repairFilesIfDue() {
+        guard let due = nextFileRepair, time.now >= due else { return }
+        nextFileRepair = nil
+        Task {
+            var failure: String?
+            do throws(JobFailure) { try await writer.repairFiles() } catch { failure = "\(error)" }
+            if let failure, failure != lastRepairFailure {
+                log.error("could not restore the PostgreSQL configuration files: \(failure)")
+            }
+            (lastRepairFailure, nextFileRepair) = (failure, time.now + instance.cluster.loopWait * 0.9)
         }
     }
 

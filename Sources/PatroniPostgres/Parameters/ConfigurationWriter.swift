@@ -7,6 +7,7 @@ import PatroniHA
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 
 /// Computes and writes PostgreSQL's configuration files, and keeps the settings that were last written.
 ///
@@ -40,7 +41,9 @@ package final class ConfigurationWriter {
     private var enforcesHotStandbyFeedback: Bool?
     private var confirmsDemotion = true
     private(set) var selectedSource: SelectedSource?
-    private var cachedSupportedParameterNames: Set<String>?
+    let validator = ParameterValidator()
+    /// The contents that postgresql.conf must keep until the next write, or nil if the current contents are accepted.
+    private var expectedText: String?
 
     init(instance: LocalInstance, tracker: PostmasterTracker, time: any TimeSource, log: Logger) {
         self.instance = instance
@@ -219,7 +222,9 @@ package final class ConfigurationWriter {
         if !synchronousSettings.isKnown {
             synchronousSettings.inherit(try await readParameters(server).synchronousValues)
         }
-        let files = ServerConfiguration(server, serverSupportedSettingNames: await supportedParameterNames())
+        var files = ServerConfiguration(server)
+        files.valuesAcceptedByServer = await validator.exceptions(
+            in: desired.parameters, version: server.version, instance.binaries, by: time.now + .seconds(10))
         guard let values = synchronousValues(server) else { throw JobFailure("synchronous_standby_names is unknown") }
         desired.parameters.synchronousValues = values
         if enforcesHotStandbyFeedback == nil {
@@ -233,8 +238,11 @@ package final class ConfigurationWriter {
         desired.enforcesHotStandbyFeedback = enforcesHotStandbyFeedback == true
         let recovery = desired.recovery
         if !confirmsDemotion { desired.recovery?.isStandbyLeader = false }
+        expectedText = nil
         do throws(FileError) {
-            for warning in try await files.apply(desired).warnings { log.warning("\(warning)") }
+            let change = try await files.apply(desired)
+            for warning in change.warnings { log.warning("\(warning)") }
+            expectedText = change.text
         } catch { throw JobFailure(error.description) }
         // A promotion during the write has made the recovery settings obsolete.
         if recoveryRevision == initialRecoveryRevision { writtenRecoverySettings = recovery }
@@ -272,13 +280,55 @@ package final class ConfigurationWriter {
         return isReplaced
     }
 
-    /// Returns the names of the parameters that the installed PostgreSQL supports. The result is cached, because obtaining it
-    /// runs the `postgres` binary.
-    private func supportedParameterNames() async -> Set<String> {
-        if let cachedSupportedParameterNames { return cachedSupportedParameterNames }
-        let names = await OfflineSettingsReader.supportedSettings(instance.binaries, by: time.now + .seconds(10))
-        cachedSupportedParameterNames = names
-        return names
+    /// Restores the running server's files if they have been changed or deleted, and reloads the server. In maintenance
+    /// mode, only the password file is restored.
+    func repairFiles() async throws(JobFailure) {
+        guard !isBootstrapping, tracker.runningPostmaster != nil else { return }
+        try await writes.run { () async throws(JobFailure) in try await repairConfiguration() }
+        // The password file can be on another volume, which must not block the other writes if it hangs.
+        guard let text = expectedText, let upstream = writtenRecoverySettings?.upstream,
+            await offPool({ ConfigurationRepair.isPassfileDamaged(namedIn: text, for: upstream) })
+        else { return }
+        try await writes.run { () async throws(JobFailure) in try await repairPassfile() }
+    }
+
+    /// Must run in `writes`.
+    private func repairConfiguration() async throws(JobFailure) {
+        let server = try await instance.server()
+        if expectedText == nil || instance.cluster.isPaused {
+            expectedText = await offPool { ConfigurationRepair.contents(of: server.files.mainConfigurationFile) }
+        }
+        guard let text = expectedText, !instance.cluster.isPaused, !isBootstrapping, tracker.runningPostmaster != nil
+        else { return }
+        let (parameters, isReplica) = (desiredParameters(server), writtenRecoverySettings != nil)
+        let repaired: [FilePath]
+        do throws(FileError) {
+            repaired = try await offPool { () throws(FileError) in
+                try ConfigurationRepair(server: server).restoreConfiguration(text, parameters, isReplica: isReplica)
+            }
+        } catch { throw JobFailure(error.description) }
+        try reload(afterRestoring: repaired)
+    }
+
+    /// Must run in `writes`.
+    private func repairPassfile() async throws(JobFailure) {
+        let repair = ConfigurationRepair(server: try await instance.server())
+        guard let text = expectedText, let upstream = writtenRecoverySettings?.upstream else { return }
+        let repaired: FilePath?
+        do throws(FileError) {
+            repaired = try await offPool { () throws(FileError) in
+                try repair.restorePassfile(namedIn: text, for: upstream)
+            }
+        } catch {
+            // The next HA cycle then rewrites the recovery settings, which selects another location.
+            return writtenRecoverySettings = nil
+        }
+        try reload(afterRestoring: [repaired].compactMap(\.self))
+    }
+
+    private func reload(afterRestoring paths: [FilePath]) throws(JobFailure) {
+        for path in paths { log.warning("restored file \"\(path)\", because it had been changed or deleted") }
+        if !paths.isEmpty { try tracker.reload() }
     }
 
     // MARK: changes made by other components
@@ -292,7 +342,7 @@ package final class ConfigurationWriter {
 
     /// Records the parameters that a bootstrap has written for the new primary.
     func recordBootstrap(parameters: Parameters) {
-        writtenRecoverySettings = nil
+        (writtenRecoverySettings, expectedText) = (nil, nil)
         writtenParameters = parameters
     }
 
@@ -302,7 +352,7 @@ package final class ConfigurationWriter {
     /// did not write.
     func recordServerFoundRunning() {
         wasServerFoundRunning = true
-        writtenRecoverySettings = nil
+        (writtenRecoverySettings, expectedText) = (nil, nil)
     }
 
     /// Records the parameters of a server that the agent found already running. They are ignored if the files have been
@@ -316,7 +366,10 @@ package final class ConfigurationWriter {
 
     /// Marks the recovery settings in the configuration files as unknown. Call this method after the server has been
     /// stopped or cloned.
-    func forgetWrittenRecoverySettings() { writtenRecoverySettings = nil }
+    func forgetWrittenRecoverySettings() {
+        (writtenRecoverySettings, expectedText) = (nil, nil)
+        validator.reset()
+    }
 
     /// Records that `postmaster` runs as a primary, so that later writes omit the recovery settings.
     func recordPrimary(_ postmaster: Postmaster?) { (primary, writtenRecoverySettings) = (postmaster, nil) }
@@ -324,12 +377,10 @@ package final class ConfigurationWriter {
     /// Marks the contents of the configuration files as unknown. Call this method after `pg_rewind`, which replaces the
     /// files with those of its source.
     func forgetWrittenConfiguration() {
-        writtenRecoverySettings = nil
+        (writtenRecoverySettings, expectedText) = (nil, nil)
         writtenParameters = Parameters()
     }
 
-    /// Discards the cached parameter names and recovery settings. Call this method after the major version has changed.
-    package func discardVersionDependentState() {
-        (cachedSupportedParameterNames, writtenRecoverySettings) = (nil, nil)
-    }
+    /// Call this method after the major version has changed.
+    package func discardVersionDependentState() { forgetWrittenRecoverySettings() }
 }

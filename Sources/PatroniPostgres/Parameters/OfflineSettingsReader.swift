@@ -18,11 +18,15 @@ enum ArchiveMethod: Sendable, Hashable {
 package struct OfflineSettingsReader: Sendable {
     let files: ServerFiles
     let binaries: PostgresBinaries
+    /// The options of the next start, which take precedence over every file.
+    var commandLineOptions: [(name: String, value: String)] = []
 
     /// Returns the value that a setting would have after a restart, or nil if it cannot be determined (CFG-278).
     func value(_ name: String, by deadline: Moment) async -> String? {
         let result = try? await binaries.run(
-            .postgres, ["-D", files.dataDirectory.string, "-C", name, "--config-file=\(files.mainConfigurationFile)"],
+            .postgres,
+            ["-D", files.dataDirectory.string, "-C", name, "--config-file=\(files.mainConfigurationFile)"]
+                + commandLineOptions.map { "--\($0.name)=\($0.value)" },
             by: deadline)
         guard let result, result.isSuccess else { return nil }
         return result.output.hasSuffix("\n") ? String(result.output.dropLast()) : result.output

@@ -62,8 +62,11 @@ extension ParameterRule {
         .integer("commit_timestamp_buffers", 0, 131_072, unit: "8kB", from: 17_0000),
         // This setting was added in a minor release. It is not in the sample file, so `--describe-config` does not list
         // it.
+        .enumeration("composite_type_mismatch", ["error", "warn", "disabled"], from: 14_0025, until: 15_0000),
         .enumeration("composite_type_mismatch", ["error", "warn", "disabled"], from: 15_0020, until: 16_0000),
+        .enumeration("composite_type_mismatch", ["error", "warn", "disabled"], from: 16_0016, until: 17_0000),
         .enumeration("composite_type_mismatch", ["error", "warn", "disabled"], from: 17_0012, until: 18_0000),
+        .enumeration("composite_type_mismatch", ["error", "warn", "disabled"], from: 18_0007),
         .boolOrKeyword("compute_query_id", ["auto"], from: 14_0000, until: 14_0003),
         .boolOrKeyword("compute_query_id", ["auto", "regress"], from: 14_0003),
         .text("config_file"),

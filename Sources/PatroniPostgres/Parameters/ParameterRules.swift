@@ -41,6 +41,8 @@ package enum ParameterRules {
         else {
             return nil
         }
+        // `ServerParameters` replaces this former name.
+        if name == "wal_level", text == "hot_standby" { return nil }
         let warnings = rules.compactMap { rule -> String? in
             switch rule.check(text) {
             case .accepted: nil

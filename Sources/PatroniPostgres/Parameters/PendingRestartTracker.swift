@@ -73,8 +73,10 @@ final class PendingRestartTracker {
             let sessionLoadTime = try await connection.query(Self.loadTimeQuery, by: deadline).first?[0]
             guard sessionLoadTime != maintenanceConnectionConfLoadTime else { return }
             let unwritten = try await unwrittenChanges(of: server, connection, by: deadline)
-            let written = try await RunningSettings.pendingRestart(
-                OfflineSettingsReader(files: server.files, binaries: instance.binaries), connection, by: deadline)
+            let nextStart = OfflineSettingsReader(
+                files: server.files, binaries: instance.binaries,
+                commandLineOptions: ServerParameters.commandLineOptions(writer.desiredParameters(server)))
+            let written = try await RunningSettings.pendingRestart(nextStart, connection, by: deadline)
             guard revision == writer.revision, tracker.postmaster?.pid == postmaster.pid else { return }
             if loadTime != nil {
                 (statusConnectionConfLoadTime, maintenanceConnectionConfLoadTime) = (loadTime, sessionLoadTime)
@@ -89,12 +91,14 @@ final class PendingRestartTracker {
     }
 
     /// Returns the changes that PostgreSQL cannot report, because its files do not contain the desired values. For
-    /// example, a replica's limits are raised to those of the primary.
+    /// example, a replica's limits are raised to those of the primary, and `ALTER SYSTEM` can hide a command-line option.
     private func unwrittenChanges(
         of server: LocalServer, _ connection: SQLConnection, by deadline: Moment
     ) async throws(SQLError) -> PendingRestart {
         let (desired, written) = (writer.desiredParameters(server), writer.writtenParameters)
-        let unwritten = desired.filter { desired[$0] != written[$0] }
+        let unwritten = desired.filter {
+            desired[$0] != written[$0] || ServerParameters.commandLineParameterNames.contains($0)
+        }
         guard !unwritten.isEmpty else { return PendingRestart() }
         let running = try await RunningSettings.read(
             ParameterDifference.namesToQuery(desired: unwritten, previous: [:]), connection, by: deadline)

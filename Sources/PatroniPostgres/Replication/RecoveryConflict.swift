@@ -14,6 +14,7 @@ enum RecoveryConflict {
     /// Terminates the sessions that can be the cause of a conflict, and returns their PIDs. Only for a lock does
     /// PostgreSQL show which sessions those are. Transactions younger than 100 ms are spared, which covers the agent's status queries.
     private static let terminationQuery = """
+        SET LOCAL pgaudit.log TO DEFAULT;
         SELECT client.pid, pg_catalog.pg_terminate_backend(client.pid)
         FROM (\(blockedReplayQuery)) AS startup, pg_catalog.pg_stat_get_activity(NULL) AS client
         WHERE client.backend_type = 'client backend' AND client.pid <> pg_catalog.pg_backend_pid()
@@ -29,7 +30,8 @@ enum RecoveryConflict {
     static func terminateSessions(
         blocking activity: String, on server: ServerInspector, by deadline: Moment, log: Logger
     ) async {
-        guard await server.loginRefusal == nil, let rows = try? await server.query(terminationQuery, by: deadline),
+        guard await server.loginRefusal == nil,
+            let rows = try? await server.openConnection(by: deadline).execute(terminationQuery, by: deadline),
             !rows.isEmpty
         else { return }
         let pids = rows.compactMap { $0[0] }.joined(separator: ", ")

@@ -78,13 +78,11 @@ final class ArchiveManager {
     func isArchiveResponsive(by deadline: Moment) async -> Bool {
         guard let version = instance.version else { return true }
         let server = instance.server(version: version)
-        guard let command = ServerParameters.recoveryConfiguration(server)["restore_command"], !command.isEmpty else {
-            return true
-        }
+        guard let command = server.restoreCommand else { return true }
         // The first timeline has no history file, so the command copies nothing.
         let line = ArchiveCommand.expand(command, path: AgentFile.archivedHistory.rawValue, file: "00000001.history")
-        _ = try? await instance.binaries.run(
-            "/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "restore", server.files.dataDirectory.string, line],
+        _ = try? await instance.binaries.runArchiveCommand(
+            line, in: server.files.dataDirectory,
             by: deadline)
         return time.now < deadline
     }

@@ -85,10 +85,8 @@ struct OfflineWALArchiver: Sendable {
         // As in PostgreSQL, the path is relative, so that the shell does not interpret the name of the data directory.
         let line = ArchiveCommand.expand(command, path: "pg_wal/\(file)", file: file)
         logger.info("Trying to archive \(file): \(line)")
-        // Like PostgreSQL, this runs the command through a shell in the data directory, because it can use relative
-        // paths (HA-402).
-        let result = try await binaries.run(
-            "/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "archive", files.dataDirectory.string, line], by: deadline)
+        // The command can use relative paths (HA-402).
+        let result = try await binaries.runArchiveCommand(line, in: files.dataDirectory, by: deadline)
         return result.isSuccess ? nil : result.errorSummary
     }
 

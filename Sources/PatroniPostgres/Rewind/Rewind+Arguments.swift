@@ -21,12 +21,19 @@ extension Rewind {
     }
 
     /// Returns the `restore_command` that pg_rewind will find, or an empty string. A former primary's configuration lacks
-    /// the recovery settings, so the command from `recovery_conf` is appended to it. The next start rewrites the file.
+    /// the recovery settings, so the command is appended to it. The next start rewrites the file.
     func prepareRestoreCommand(by deadline: Moment) async -> String {
         let found = await settingsReader.value("restore_command", by: deadline) ?? ""
-        guard found.isEmpty, let command = ServerParameters.recoveryConfiguration(server)["restore_command"] else {
-            return found
+        // pg_rewind reads the WAL of this server, which a former primary might have archived only at its own site.
+        let own = ServerParameters.recoveryConfiguration(server)["restore_command"] ?? ""
+        var commands: [String] = []
+        for command in server.standbyCluster == nil && !found.isEmpty ? [found] : [own, server.restoreCommand ?? found]
+        where !command.isEmpty && !commands.contains(command) {
+            commands.append(command)
         }
+        let command =
+            commands.count > 1 ? commands.map { "(\($0))" }.joined(separator: " || ") : commands.first ?? found
+        guard command != found else { return found }
         let files = server.files
         do throws(FileError) {
             _ = try await changeFileUnlessJobCancelled(files.mainConfigurationFile) { () throws(FileError) -> Bool in

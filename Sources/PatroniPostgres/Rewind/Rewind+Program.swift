@@ -80,13 +80,11 @@ extension Rewind {
     private func fetchSegment(_ segment: String, restoreCommand restore: String, by deadline: Moment)
         async throws(ProgramError) -> Bool
     {
-        let line = ArchiveCommand.expand(
-            restore, path: server.files.walDirectory.appending(segment).string, file: segment)
-        guard let words = ParsedCommand(line) else { return false }
+        let line = ArchiveCommand.expand(restore, path: "pg_wal/\(segment)", file: segment)
         logger.info("Trying to fetch the missing wal: \(line)")
         let limit = min(deadline, time.now + Self.restoreTimeout)
         do throws(ProgramError) {
-            let result = try await binaries.run(words.executable, words.arguments, by: limit)
+            let result = try await binaries.runArchiveCommand(line, in: server.files.dataDirectory, by: limit)
             if !result.isSuccess { logger.info("Failed to fetch WAL segment \(segment) required for pg_rewind") }
             return result.isSuccess
         } catch {

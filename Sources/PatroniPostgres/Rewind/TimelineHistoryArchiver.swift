@@ -63,8 +63,7 @@ struct TimelineHistoryArchiver: Sendable {
     ) {
         files = server.files
         self.binaries = binaries
-        let command = ServerParameters.recoveryConfiguration(server)["restore_command"]
-        restoreCommand = command?.isEmpty == false ? command : nil
+        restoreCommand = server.restoreCommand
         self.archiver = archiver
         self.logger = logger
         self.time = time
@@ -203,8 +202,8 @@ struct TimelineHistoryArchiver: Sendable {
         let copy = files.walDirectory.appending(AgentFile.archivedHistory.name)
         let line = ArchiveCommand.expand(
             restoreCommand, path: AgentFile.archivedHistory.rawValue, file: fileName(timeline))
-        let result = try? await binaries.run(
-            "/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "restore", files.dataDirectory.string, line],
+        let result = try? await binaries.runArchiveCommand(
+            line, in: files.dataDirectory,
             by: time.now + Self.restoreTimeout)
         let isThere = await offPool { () -> Bool in
             defer { try? FileTree.remove(copy) }

@@ -55,30 +55,3 @@ package struct ParsedCommand: Sendable, Hashable {
         return nil
     }
 }
-
-/// Expands the placeholders of `archive_command` and `restore_command`.
-package enum ArchiveCommand {
-    /// Replaces `%p` with the file's path, `%f` with its name, `%r` with the oldest required file and `%%` with a
-    /// percent sign.
-    package static func expand(_ template: String, path: String, file: String) -> String {
-        var out = ""
-        var rest = Substring(template)
-        while let character = rest.popFirst() {
-            guard character == "%" else {
-                out.append(character)
-                continue
-            }
-            switch rest.first {
-            case "p": out += path
-            case "f": out += file
-            case "r": out += "000000010000000000000001"
-            case "%": out += "%"
-            default:
-                out += "%"
-                continue
-            }
-            rest.removeFirst()
-        }
-        return out
-    }
-}

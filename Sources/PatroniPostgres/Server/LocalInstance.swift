@@ -84,7 +84,8 @@ package final class LocalInstance {
     /// Builds a ``LocalServer`` from the current settings. Uses `version` instead of reading the PostgreSQL version from
     /// the data directory.
     func server(version: Int) -> LocalServer {
-        LocalServer(scope: scope, name: name, settings: settings, version: version)
+        LocalServer(
+            scope: scope, name: name, settings: settings, version: version, standbyCluster: cluster.standbyCluster)
     }
 
     func update(_ settings: PostgresSettings, cluster: ClusterSettings) {
