@@ -12,6 +12,16 @@ extension JSON {
     /// The maximum nesting depth of arrays and objects. Deeper input is rejected so that it cannot exhaust the stack.
     package static let maximumDepth = 64
 
+    /// Whether a value is inside more than `limit` arrays and objects.
+    package func isNested(deeperThan limit: Int) -> Bool {
+        switch self {
+        case _ where limit < 0: true
+        case .array(let values): values.contains { $0.isNested(deeperThan: limit - 1) }
+        case .object(let object): object.pairs.contains { $0.value.isNested(deeperThan: limit - 1) }
+        default: false
+        }
+    }
+
     /// Parses one document. Anything but whitespace after it is an error.
     package static func parse(_ text: String) throws(JSONError) -> JSON {
         try parse(Array(text.utf8))

@@ -74,10 +74,14 @@ extension DynamicSettings {
         of check: (JSONObject) -> [String], in values: JSONObject, comparedWith old: JSONObject
     ) -> [String] {
         let found = check(values)
-        return found.isEmpty ? [] : found.filter { !check(old).contains($0) }
+        let known = Set(found.isEmpty ? [] : check(old))
+        return found.filter { !known.contains($0) }
     }
 
     private static func rejectionReasons(_ values: JSONObject) -> [String] {
+        if JSON.object(values).isNested(deeperThan: JSON.maximumDepth) {
+            return ["the dynamic configuration is nested more than \(JSON.maximumDepth) levels deep"]
+        }
         do throws(ConfigurationError) { _ = try DynamicSettings(values) } catch { return error.problems }
         return []
     }

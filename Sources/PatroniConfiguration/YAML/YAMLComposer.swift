@@ -49,7 +49,10 @@ struct YAMLComposer {
         if let anchor = event.anchor { anchorTable.anchorsOfUnfinishedCollections.insert(anchor) }
         let result: Node
         switch event.kind {
-        case .alias(let name): return try resolveAlias(name, event)
+        case .alias(let name):
+            let node = try resolveAlias(name, event)
+            guard node.value.isNested(deeperThan: YAML.maximumDepth - depth) else { return node }
+            throw error(event, "lists and mappings are nested more than \(YAML.maximumDepth) levels deep")
         case .scalar(let text, let isPlain):
             result = Node(
                 value: try parseScalar(text, isPlain: isPlain, event), nestedValueCount: 1 + text.utf8.count / 64)
