@@ -105,7 +105,7 @@ struct AgentHBACheck: Sendable {
             : "host all \(user) samehost \(method)"
         return "Add \"\(rule)\" at the top of postgresql.\(key) "
             + (isLocal
-                ? "in the local configuration file, and run \"systemctl reload patroni\"."
+                ? "in the local configuration file, and run \"patronictl reload\"."
                 : "with \"patronictl edit-config\".")
     }
 

@@ -35,8 +35,7 @@ extension Preflight {
             return PreflightFinding(
                 name, .warning, refusal.message,
                 remedy: """
-                    The rules in postgresql.pg_hba allow the connection, but are not loaded yet. Run "systemctl \
-                    reload patroni".
+                    The rules in postgresql.pg_hba allow the connection, but are not loaded yet. Run "patronictl reload".
                     """
             )
         }

@@ -37,6 +37,9 @@ extension Preflight {
             found = cluster
             findings.append(.ok("store", "\(dcs.dcsType): \(Self.summary(cluster))"))
             findings.append(Self.latencyFinding(times, settings: configuration.cluster))
+            findings += Self.migrationFindings(in: cluster, configuration(in: cluster))
+            findings += [await Self.allowlistFinding(in: cluster, configuration(in: cluster), time: time)].compactMap(
+                \.self)
             if canInspectServer {
                 findings.append(await systemIdentifierFinding(cluster))
                 findings += [await strictModeFinding(in: cluster)].compactMap(\.self)

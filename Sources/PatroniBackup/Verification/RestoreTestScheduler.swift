@@ -27,7 +27,7 @@ package struct RestoreTestScheduler: Sendable {
         while !Task.isCancelled {
             let member = await readConfiguration()
             var delay = Self.pollInterval
-            if let settings = member.backup.shared, settings.verifyEveryDays > 0, isResponsible {
+            if let settings = member.backup.shared, settings.verifyEveryDays > 0, isResponsible(member.postgres) {
                 delay = Self.repositoryInterval
                 do throws(BackupError) {
                     // The delay also applies if the outcome could not be recorded.
@@ -40,11 +40,15 @@ package struct RestoreTestScheduler: Sendable {
         }
     }
 
-    private var isResponsible: Bool {
+    private func isResponsible(_ postgres: PostgresSettings) -> Bool {
         let snapshot = status.current
         guard let cluster = snapshot.cluster, cluster.leaderMember?.isRunning == true else { return false }
+        // The test connects to the primary as the superuser, which might be possible only through the socket.
+        let isLocalOnly =
+            postgres.usesUnixSocket && postgres.superuser.password == nil
+            && postgres.superuser.connectionOptions["sslcert"] == nil
         return cluster.operation == .idle && !snapshot.settings.isStandbyCluster
-            && cluster.membersForVerification.first?.name == snapshot.name
+            && (isLocalOnly ? cluster.leaderName : cluster.membersForVerification.first?.name) == snapshot.name
     }
 
     /// Returns whether a test has run to its end.

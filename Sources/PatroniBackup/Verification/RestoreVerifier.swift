@@ -24,7 +24,7 @@ package struct VerificationStatus: Sendable, Hashable, Codable {
 
 /// Runs one verification at a time.
 package actor RestoreVerifier {
-    /// The member's current configuration, and the address of the cluster's leader.
+    /// The member's current configuration, and the address of the cluster's leader, which can be this member.
     package typealias Context = (configuration: AgentConfiguration, leader: Endpoint?)
 
     private struct Job {
@@ -219,7 +219,9 @@ package actor RestoreVerifier {
         }
         let postgres = context.configuration.postgres
         let primary = context.leader.map {
-            ConnectionString(to: $0, as: postgres.superuser, database: postgres.database)
+            ($0.host, $0.port) == (postgres.connectAddress.host, postgres.connectAddress.port)
+                ? postgres.localConnection(.patroni, statementTimeout: false)
+                : ConnectionString(to: $0, as: postgres.superuser, database: postgres.database)
         }
         try await recovery.remove()
         try await offPool { () throws(BackupError) in try recovery.workspace.dataMarker.requireOwnedOrUnused() }

@@ -65,7 +65,7 @@ struct WhyCommand: ControlCommand {
         }
         report.isDCSUnreachable = facts.dcsError != nil
         session.show(report.text(zone: LocalTimeZone.offset), report.json, format)
-        if report.responses.allSatisfy({ $0.responseBody == nil }) { throw .failed("could not query any member") }
+        if report.responses.allSatisfy(\.isUnreachable) { throw .failed("could not query any member") }
     }
 }
 
@@ -97,6 +97,7 @@ struct WhyReport: Sendable {
         var member: MemberName
         var kind: Kind
 
+        var isUnreachable: Bool { if case .unreachable = kind { true } else { false } }
         var responseBody: JSON? { if case .jsonBody(let page) = kind { page } else { nil } }
         var lastTransition: TransitionReport? { TransitionReport(json: responseBody?["last_change"]) }
         var lastLeaderChange: TransitionReport? { TransitionReport(json: responseBody?["last_leader_change"]) }

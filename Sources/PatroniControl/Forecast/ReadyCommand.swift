@@ -81,6 +81,7 @@ struct ReadyCommand: ControlCommand {
         if poller.facts.dcsError == nil {
             readiness = FailureReadiness(try session.liveCluster(from: poller.facts, group: group), allowed.budget)
             readiness.apply(assessment, at: session.now)
+            if let caveat = poller.facts.cluster.caveatAboutPatroniMembers { readiness.warnings.append(caveat + ".") }
         }
         session.show(readiness.lines, readiness.json, format)
         switch readiness.verdict {

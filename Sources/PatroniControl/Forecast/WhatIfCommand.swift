@@ -45,7 +45,9 @@ struct WhatIfCommand: ControlCommand {
             }
             try requireSubjectExists(of: event, in: live)
             var answer = WhatIfResult(event, live)
-            let warnings = await handoverWarnings(of: answer.forecast, in: live, session).map(\.message)
+            let warnings =
+                await handoverWarnings(of: answer.forecast, in: live, session).map(\.message)
+                + [live.cluster.caveatAboutPatroniMembers].compactMap(\.self)
             answer.forecast.remarks += warnings
             answer.forecastIfAllReachable?.remarks += warnings
             session.show(answer.lines, answer.json, format)
