@@ -20,8 +20,9 @@ struct CertificateAuthority: Sendable {
 
     /// The certificates that follow the key in the CA key file, newest first. Each rotation adds one, in which the
     /// previous CA signs the key of its successor. Servers send them, so that clients with an old `ca.crt` keep working.
+    /// Java rejects a chain of more than ten certificates, so only those of the last eight rotations are used.
     private var crossCertificates: String {
-        Self.certificates(in: (try? OwnedFile.read(layout.caKey)) ?? "").joined()
+        Self.certificates(in: (try? OwnedFile.read(layout.caKey)) ?? "").prefix(8).joined()
     }
 
     /// The file whose first certificate belongs to the CA key. During a rotation, `ca.crt` can start with the old CA.
