@@ -124,6 +124,7 @@ extension APIHandler {
     func restart(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         let body = try optionalBody(of: request)
         if !body.isEmpty { log.debug("received restart request: \(body.text(.spaceAfterSeparators))") }
+        if let refusal = await backend.shutdownRefusal() { return .text(503, refusal) }
         if body["schedule"] != nil, await isPaused() {
             return .text(500, "Can't schedule restart in the paused state")
         }
@@ -143,7 +144,8 @@ extension APIHandler {
     }
 
     func deleteRestart(_ request: ServerRequest) async -> ServerResponse {
-        await backend.deleteScheduledRestart()
+        if let refusal = await backend.shutdownRefusal() { return .text(503, refusal) }
+        return await backend.deleteScheduledRestart()
             ? .text(200, "scheduled restart deleted") : .text(404, "no restarts are scheduled")
     }
 

@@ -36,6 +36,11 @@ package final class APIServer: ReconfigurableRESTAPI {
     package func apply(_ settings: RestAPISettings) async throws(ServerFailure) {
         var options = ServerOptions(listen: settings.listen, tls: settings.tls)
         options.backlog = settings.requestQueueSize
+        if let timeout = settings.handshakeTimeout { options.limits.handshakeTimeout = timeout }
+        if let timeout = settings.requestTimeout {
+            options.limits.firstRequestHeadTimeout = timeout
+            (options.limits.bodyTimeout, options.limits.writeTimeout) = (timeout, timeout)
+        }
         options.serverHeaderValue = serverHeaderValue(settings.serverTokens)
         options.extraHeaders = settings.extraHeaders + (settings.tls == nil ? [] : settings.extraHTTPSHeaders)
         try await server.apply(options)

@@ -62,8 +62,7 @@ struct Route: Sendable {
         // This route exists only for tests on Windows, which has no signals (API-178).
         Route("POST", "sigterm", .authorizedClients, .asynchronous(APIHandler.handleSigtermRequest)),
         Route("POST", "failsafe", .requestsFromLeader, .asynchronous(APIHandler.handleFailsafeRequest)),
-        // The Citus routes. Only the leader of the coordinator group acts on these requests (API-182). Unlike
-        // Patroni 4.1.5 (API-024), `/mpp` is protected too, because it changes a worker's address.
+        // The Citus routes. Only the leader of the coordinator group acts on these requests (API-182).
         Route("POST", "citus", .authorizedClients, .asynchronous(APIHandler.handleCitusWorkerNotification)),
         Route("POST", "mpp", .authorizedClients, .asynchronous(APIHandler.handleCitusWorkerNotification)),
 

@@ -88,6 +88,8 @@ package struct RestAPISettings: Sendable, Equatable {
     package var extraHTTPSHeaders: [(name: String, value: String)] = []
     /// The listen backlog, or nil for the system maximum.
     package var requestQueueSize: Int?
+    package var handshakeTimeout: Duration?
+    package var requestTimeout: Duration?
     /// How much the HTTP `Server` header reveals: `original`, `minimal` or `productonly`, in lowercase.
     package var serverTokens = "original"
 
@@ -112,6 +114,7 @@ package struct RestAPISettings: Sendable, Equatable {
             && left.alternatePassword == right.alternatePassword
             && left.extraHeaders.elementsEqual(right.extraHeaders, by: ==)
             && left.extraHTTPSHeaders.elementsEqual(right.extraHTTPSHeaders, by: ==)
+            && left.handshakeTimeout == right.handshakeTimeout && left.requestTimeout == right.requestTimeout
             && left.requestQueueSize == right.requestQueueSize && left.serverTokens == right.serverTokens
     }
 }

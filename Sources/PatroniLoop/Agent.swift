@@ -120,6 +120,8 @@ package actor Agent {
         await loop.control.requestExecutor.restart(request)
     }
 
+    var shutdownRefusal: String? { loop.control.requestExecutor.shutdownRefusal }
+
     /// Returns false if a restart is already scheduled.
     package func scheduleRestart(_ request: RestartRequest, at time: ScheduledTime) -> Bool {
         defer { loop.status.statusBoard.publishSnapshot() }

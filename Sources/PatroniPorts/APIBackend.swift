@@ -50,6 +50,8 @@ package protocol APIBackend: Sendable {
 
     /// Restarts now, if the request's conditions are met.
     func restart(_ request: RestartRequest) async -> RestartOutcome
+    /// Returns why no restart can be scheduled or deleted any more, or nil unless the agent is shutting down.
+    func shutdownRefusal() async -> String?
     /// Schedules a restart. Returns false if another restart is already scheduled.
     func scheduleRestart(_ request: RestartRequest, at: ScheduledTime) async -> Bool
     /// Deletes the scheduled restart. Returns false if there was none.

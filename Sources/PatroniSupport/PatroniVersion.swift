@@ -3,7 +3,7 @@
 package enum PatroniVersion {
     /// The Patroni release whose behaviour, keys and JSON patroni-swift reproduces. Members publish this version, and
     /// tools compare it.
-    package static let text = "4.1.5"
+    package static let text = "4.1.6"
 }
 
 /// The version of patroni-swift itself, such as `patroni-swift 1.0.0+20270101120000, commit 014787d`.

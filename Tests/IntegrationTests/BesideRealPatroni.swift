@@ -1,4 +1,4 @@
-// One cluster of both programs: this one and Patroni 4.1.5, as during a migration.
+// One cluster of both programs: this one and Patroni 4.1.6, as during a migration.
 
 import TestSupport
 import Testing

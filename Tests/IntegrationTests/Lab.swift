@@ -58,7 +58,7 @@ struct Lab: Sendable {
         getenv(name).map { String(cString: $0) }.flatMap { $0.isEmpty ? nil : $0 }
     }
 
-    /// Patroni 4.1.5, in the virtual environment `PATRONI_TEST_VENV` or in a temporary one.
+    /// Patroni 4.1.6, in the virtual environment `PATRONI_TEST_VENV` or in a temporary one.
     func realPatroni() async throws -> Implementation {
         let folder = Self.variable("PATRONI_TEST_VENV") ?? "\(self.folder)/python"
         if getuid() == 0 { try await Shell.check("mkdir -p \(folder) && chmod 755 \(folder)") }

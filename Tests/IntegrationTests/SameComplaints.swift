@@ -16,6 +16,9 @@ extension IntegrationTests {
             "restapi: {listen: '127.0.0.1:1', connect_address: '[::1]:1', verify_client: Required}",
             "restapi: {listen: '127.0.0.1:1', connect_address: 'h:1', server_tokens: ProductOnly, allowlist: x}",
             "restapi: {listen: '127.0.0.1:1', connect_address: 'h:1', request_queue_size: 5000, http_extra_headers: x}",
+            "restapi: {listen: '127.0.0.1:1', connect_address: 'h:1', handshake_timeout: 0, request_timeout: '5'}",
+            "consul: {url: u, port: 0}", "kubernetes: {labels: {}, ports: [{name: a, port: 0}]}",
+            "bootstrap: {dcs: {postgresql: {pg_hosts: x}}}",
             "bootstrap: {}", "bootstrap: {dcs: 5}", "bootstrap: {dcs: {}, initdb: [5, a, {b: c}], method: 5}",
             "bootstrap: {dcs: {ttl: 10, loop_wait: 0, retry_timeout: '2', synchronous_mode: maybe}}",
             "bootstrap: {dcs: {ttl: 30s, maximum_lag_on_failover: -1, member_slots_ttl: 5min}}",
@@ -40,7 +43,7 @@ extension IntegrationTests {
         static let ofPostgres = [
             "bin_dir: /nowhere", "bin_dir: /etc", "bin_dir: /etc/passwd", "bin_name: {pg_ctl: nonsense, initdb: ''}",
             "parameters: null", "pg_ctl_timeout: x, use_pg_rewind: 'on'", "proxy_address: 'localhost:5'",
-            "pg_ident: [5]",
+            "pg_ident: [5]", "pg_hosts: [5]",
             "data_dir: /etc", "data_dir: /etc/passwd", "data_dir: ''", "authentication: {replication: {password: x}}",
             "listen: '*,a:5'", "parameters: {unix_socket_directories: 5}",
         ]

@@ -148,6 +148,8 @@ final class NotingBackend: APIBackend {
         return notes.withLock { $0.restart }
     }
 
+    func shutdownRefusal() async -> String? { nil }
+
     func scheduleRestart(_ request: RestartRequest, at: ScheduledTime) async -> Bool {
         note("restart at \(at.iso8601Text) \(Self.words(request))")
         return notes.withLock { $0.scheduled }

@@ -190,6 +190,18 @@ import Testing
         }
     }
 
+    @Test func `a request that is removed during the election has not failed yet`() async throws {
+        try await withAPI { rig in
+            rig.backend.change {
+                $0.cluster = .success(threeMembers())
+                $0.peers = [peer("p1")]
+                $0.onWake = { ($0.failover, $0.leader) = (nil, nil) }
+            }
+            let response = try await rig.ask(.post, "/switchover", #"{"leader": "p0"}"#)
+            #expect(response == Answer(status: 503, body: "Switchover status unknown"))
+        }
+    }
+
     @Test func `a wish that vanishes without a new leader has failed`() async throws {
         try await withAPI { rig in
             rig.backend.change {

@@ -240,6 +240,7 @@ import Testing
         #expect(try await rig.leader == nil)
         #expect(await alpha.server.kind == .stopped)
         #expect(alpha.callbacks.heard.last == "on_stop primary")
+        #expect(await alpha.agent.shutdownRefusal == "shutdown already in progress")
         #expect(await alpha.agent.restart(RestartRequest()) == .notRestarted(RequestQueue.closedMessage))
         #expect(await alpha.agent.reinitialize(ReinitRequest(isForced: true))?.message == RequestQueue.closedMessage)
     }

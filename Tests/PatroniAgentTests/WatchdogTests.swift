@@ -192,6 +192,16 @@ private struct Leashed: LeaseGuard {
         #expect(pipe.heard() == "V")
     }
 
+    @Test func `a margin that leaves no timeout disarms the device instead of resetting the node`() {
+        var keeper = WatchdogController(log: Self.log)
+        _ = keeper.update(order(until: start + .seconds(30)), at: start)
+        _ = pipe.heard()
+        let reloaded = order(margin: 30, until: start + .seconds(40))
+        _ = keeper.update(reloaded, at: start + .seconds(10))
+        #expect(pipe.heard() == "V")
+        #expect(keeper.problem(reloaded, at: start + .seconds(10))?.finding.contains("shorter than loop_wait") == true)
+    }
+
     @Test func `a device that can't be opened is tried again later`() throws {
         var keeper = WatchdogController(log: Self.log)
         var order = order(until: start + .seconds(300))

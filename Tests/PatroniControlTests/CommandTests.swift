@@ -97,7 +97,7 @@ struct Run {
         let terminal = ScriptedTerminal([])
         // Without any configuration.
         #expect(await ControlProgram.run(["version"], environment: [:], terminal: terminal) == 0)
-        #expect(terminal.output == "patronictl version 4.1.5\n")
+        #expect(terminal.output == "patronictl version 4.1.6\n")
     }
 
     static let refusals: [([String], String)] = [

@@ -125,7 +125,9 @@ import Testing
         life.row(1, "is to be promoted") { life, _ in life.lease.recordJobStart(.promote) }
         life.row(2, "that has ended") { life, _ in life.lease.recordJobEnd(.promote) }
         life.row(3, "is a primary") { life, _ in life.lease.observe(.primary()) }
+        #expect(life.lease.watchdogDeadline != .unlimited)
         life.row(40, "was a standby all the time") { life, _ in life.lease.observe(.standby()) }
+        #expect(life.lease.watchdogDeadline == .unlimited)
         #expect(
             life.rows == [
                 "0 leads as a standby: claim 30, tasks 30, guards -",

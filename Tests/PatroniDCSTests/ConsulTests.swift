@@ -102,6 +102,7 @@ import Testing
         await publish("replica")
         try await waitForService { $0?["Tags"] == ["blue", "replica"] }
         #expect(try await service()?["Address"] == "10.0.0.1")
+        #expect(try await service()?["EnableTagOverride"] == false)
         #expect(try await service()?["Port"] == 5433)
         await publish("primary")
         try await waitForService { $0?["Tags"] == ["blue", "primary", "master"] }

@@ -133,6 +133,18 @@ private func get(_ client: HTTPTransport, _ port: Int) async throws -> String {
         }
     }
 
+    @Test func `a client that never starts the handshake is disconnected`() async throws {
+        let files = try Certificates()
+        let identity = try files.issue("server")
+        try await withServer {
+            $0.tls = files.server(.none, identity)
+            ($0.limits.handshakeTimeout, $0.limits.firstRequestHeadTimeout) = (.milliseconds(200), .seconds(3600))
+        } _: { rig in
+            let received = try await RawClient(rig.port).waitForEnd()
+            #expect(!received.contains("HTTP"))
+        }
+    }
+
     @Test func `a client that trusts our authority is served`() async throws {
         let files = try Certificates()
         let identity = try files.issue("server")

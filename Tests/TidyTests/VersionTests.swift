@@ -7,7 +7,9 @@ import Testing
     @Test(arguments: [
         ("deploy/image/Containerfile", "image.version=\"VERSION\""),
         ("deploy/helm/patroni/Chart.yaml", "appVersion: VERSION"),
-        ("scripts/python-patroni", "==VERSION'"),
+        ("scripts/python-patroni", "version=VERSION"),
+        ("deploy/rpm/patroni-swift.spec", "Provides: patroni = VERSION"),
+        ("harness/conformance/setup", "==VERSION}"),
     ])
     func `image, chart and comparison mean the same Patroni`(path: String, line: String) throws {
         let text = try #require(SourceTree.file(path)).text

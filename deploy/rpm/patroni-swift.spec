@@ -18,7 +18,7 @@ Group: Applications/Databases
 License: MIT AND Apache-2.0 AND Apache-2.0 WITH Swift-exception AND BSD-2-Clause AND BSD-3-Clause AND blessing AND Zlib AND GPL-3.0-only WITH GCC-exception-3.1
 Packager: %{package_maintainer}
 %{?package_url:URL: %{package_url}}
-Provides: patroni = 4.1.5
+Provides: patroni = 4.1.6
 Conflicts: patroni
 Requires: util-linux
 Requires(pre): shadow-utils

@@ -184,8 +184,14 @@ struct SwitchoverCommand: Sendable {
             {
                 return .text(503, "\(title) cancelled, because \(cancellation.explanation)")
             }
+            guard let leader = cluster.leaderName else {
+                // The candidate might have to wait up to `ttl` for a promise to a primary in failsafe mode.
+                if cluster.failover != nil, settings.isFailsafeModeEnabled {
+                    deadline = max(deadline, start + settings.ttl + settings.loopWait)
+                }
+                continue
+            }
             if cluster.failover == nil { return .text(503, "\(title) failed") }
-            guard let leader = cluster.leaderName else { continue }
             if time.now - start >= Self.maximumWait {
                 return .text(202, "\(title) is still in progress: \"\(leader)\" has not stepped down yet")
             }

@@ -140,6 +140,8 @@ extension RestAPISettings {
         extraHeaders = reader.stringPairs(in: "restapi.http_extra_headers")
         extraHTTPSHeaders = reader.stringPairs(in: "restapi.https_extra_headers")
         requestQueueSize = reader.integer("restapi.request_queue_size")
+        handshakeTimeout = reader.integer("restapi.handshake_timeout").map { .seconds(min(max($0, 1), 86_400)) }
+        requestTimeout = reader.integer("restapi.request_timeout").map { .seconds(min(max($0, 1), 86_400)) }
         serverTokens = (reader.text("restapi.server_tokens") ?? "original").lowercased()
     }
 }

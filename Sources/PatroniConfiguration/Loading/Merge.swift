@@ -7,19 +7,15 @@ extension JSONObject {
     /// one. Returns whether anything changed. A value with the same textual form is not a change.
     @discardableResult
     package mutating func apply(patch: JSONObject) -> Bool {
-        var isChanged = false
-        for (key, value) in patch.pairs {
+        // The keys are removed in one pass, because each single removal takes linear time.
+        var isChanged = pairs.contains { patch[$0.key] == .null && !$0.value.isNull }
+        self = JSONObject(pairs.filter { patch[$0.key] != .null }.map { ($0.key, $0.value) })
+        for (key, value) in patch.pairs where !value.isNull {
             guard let old = self[key] else {
-                if !value.isNull {
-                    self[key] = value
-                    isChanged = true
-                }
+                (self[key], isChanged) = (value, true)
                 continue
             }
             switch (old, value) {
-            case (_, .null):
-                self[key] = nil
-                isChanged = isChanged || !old.isNull
             case (.object(var table), .object(let other)):
                 if table.apply(patch: other) {
                     self[key] = .object(table)

@@ -213,7 +213,16 @@ extension Schema {
                 """
         ),
         Setting(
-            "restapi.thread_pool_size", .anything, .agentRestart,
+            "restapi.handshake_timeout", .integer(1...Int64.max), env: "RESTAPI_HANDSHAKE_TIMEOUT",
+            help: "Seconds within which a client must complete the TLS handshake. Defaults to 10."),
+        Setting(
+            "restapi.request_timeout", .integer(1...Int64.max), env: "RESTAPI_REQUEST_TIMEOUT",
+            help: """
+                Seconds within which a client must send the headers of its first request, send a body, or receive a \
+                response. The time that the agent needs for the request is not limited. Defaults to 10.
+                """),
+        Setting(
+            "restapi.thread_pool_size", .anything, .agentRestart, env: "RESTAPI_THREAD_POOL_SIZE",
             help: "Has no effect. Accepted for compatibility with Patroni."),
         Setting(
             "restapi.server_tokens", .choice(["Minimal", "ProductOnly", "Original"]), default: "original",

@@ -1,4 +1,4 @@
-// The settings that `patroni --validate-config` checks or requires, as in Patroni 4.1.5 (CFG-298). The check for a
+// The settings that `patroni --validate-config` checks or requires, as in Patroni 4.1.6 (CFG-298). The check for a
 // value follows from its kind in the schema, except for those in `ValueChecksByPath`.
 
 /// The validation rules for one section of the configuration file. Keys that the rules do not list are not checked
@@ -29,9 +29,9 @@ struct SectionValidationRules: Sendable {
         .init(
             path: "restapi", isRequired: true, requiredKeys: ["listen", "connect_address"],
             optionalKeys: [
-                "allowlist", "allowlist_include_members", "cafile", "certfile", "ciphers", "http_extra_headers",
-                "https_extra_headers", "keyfile", "keyfile_password", "request_queue_size", "server_tokens",
-                "thread_pool_size", "verify_client",
+                "allowlist", "allowlist_include_members", "cafile", "certfile", "ciphers", "handshake_timeout",
+                "http_extra_headers", "https_extra_headers", "keyfile", "keyfile_password", "request_queue_size",
+                "request_timeout", "server_tokens", "thread_pool_size", "verify_client",
             ]),
         .init(path: "restapi.authentication", requiredKeys: ["username", "password"]),
         .init(path: "watchdog", optionalKeys: ["device", "mode", "safety_margin"]),
@@ -82,7 +82,7 @@ struct SectionValidationRules: Sendable {
             ]),
         .init(
             path: "bootstrap.dcs.postgresql",
-            optionalKeys: ["pg_ctl_timeout", "pg_hba", "pg_ident", "use_pg_rewind", "use_slots"]),
+            optionalKeys: ["pg_ctl_timeout", "pg_hba", "pg_hosts", "pg_ident", "use_pg_rewind", "use_slots"]),
         .init(path: "bootstrap.dcs.postgresql.parameters", optionalKeys: Schema.bootstrapParameterRanges.map(\.name)),
         .init(
             path: "bootstrap.dcs.standby_cluster", atLeastOneOfKeys: ["host", "port", "restore_command"],
@@ -94,7 +94,7 @@ struct SectionValidationRules: Sendable {
     private static let postgresSections: [SectionValidationRules] = [
         .init(
             path: "postgresql", isRequired: true, requiredKeys: ["listen", "connect_address", "data_dir"],
-            optionalKeys: ["pg_ctl_timeout", "pg_hba", "pg_ident", "proxy_address", "use_pg_rewind"]),
+            optionalKeys: ["pg_ctl_timeout", "pg_hba", "pg_hosts", "pg_ident", "proxy_address", "use_pg_rewind"]),
         .init(path: "postgresql.authentication", isRequired: true),
         .init(
             path: "postgresql.authentication.replication", isRequired: true, requiredKeys: ["username"],

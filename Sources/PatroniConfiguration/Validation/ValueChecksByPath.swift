@@ -15,6 +15,7 @@ struct ValueChecksByPath {
         },
         "log.traceback_level": .oneOfWords(["DEBUG", "ERROR"], inAnyCase: true),
         "restapi.request_queue_size": .integer(0...4096),
+        "restapi.handshake_timeout": .integer(1...Int64.max), "restapi.request_timeout": .integer(1...Int64.max),
         "log.format": .customRule(Self.validationError(forLogFormat:)),
         "restapi.server_tokens": .oneOfWords(["minimal", "productonly", "original"], inAnyCase: true),
         "watchdog.mode": .customRule {
@@ -24,8 +25,9 @@ struct ValueChecksByPath {
         // The code that reads these settings validates their values.
         "consul.scheme": .string, "etcd.protocol": .string, "etcd3.protocol": .string,
         "zookeeper.use_ssl": .boolean, "zookeeper.verify": .boolean,
-        "exhibitor.hosts": .list(of: .string), "exhibitor.port": .integer(0...65_535),
-        "kubernetes.ports": .list(of: .mappingWithRequiredKeys([("name", .string), ("port", .integer(0...65_535))])),
+        "exhibitor.hosts": .list(of: .string), "exhibitor.port": .integer(1...65_535),
+        "consul.port": .integer(1...65_535),
+        "kubernetes.ports": .list(of: .mappingWithRequiredKeys([("name", .string), ("port", .integer(1...65_535))])),
         "kubernetes.retriable_http_codes": .either(.integer(.min ... .max), .list(of: .integer(.min ... .max))),
         "bootstrap.initdb": .list(of: .either(.string, .dictionary)),
         "bootstrap.dcs.member_slots_ttl": .integer(0...Int64.max, isText: true, unit: "s"),

@@ -184,7 +184,7 @@ struct ConsulServiceEntry: Sendable, Hashable {
             return ConsulRequest(method: .put, path: "agent/service/deregister/\(id.urlEscaped())")
         }
         var body: JSONObject = [
-            "ID": .string(id), "Name": .string(name), "EnableTagOverride": true,
+            "ID": .string(id), "Name": .string(name),
             "Tags": .array((tags ?? []).map(JSON.string)), "Check": .object(healthCheckDefinition),
         ]
         body["Address"] = endpoint.map { .string($0.host) }

@@ -330,11 +330,10 @@ package struct LeaderLease: Sendable, Hashable {
         // In maintenance mode, also lift a fencing deadline that the previous agent process has set.
         if isPaused { (fencingDeadline, watchdogDeadline) = (fencingDeadline ?? .unlimited, .unlimited) }
         guard case .held(let end) = currentLease else { return }
-        watchdogDeadline =
-            isPaused || hasWrittenLastWALRecord || isStartingAsReplica || !mayPostgresAcceptWrites
-            ? .unlimited : .until(end)
         // Do not fence a replica or a standby leader when the lease expires, because neither accepts writes.
         let isHarmless = isStartingAsReplica || isStandby && job != .promote
+        watchdogDeadline =
+            isPaused || hasWrittenLastWALRecord || isHarmless || !mayPostgresAcceptWrites ? .unlimited : .until(end)
         fencingDeadline = isPaused || hasHadOtherMembers == false || isHarmless ? .unlimited : .until(end)
     }
 }

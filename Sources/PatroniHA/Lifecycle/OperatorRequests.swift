@@ -105,7 +105,7 @@ extension OperatorRequest {
         {
             return .refused(.isLeader)
         }
-        if let job = situation.job, !force { return .refused(.alreadyInProgress(job)) }
+        if let job = situation.job, !force || job == .promote { return .refused(.alreadyInProgress(job)) }
         if leader == situation.me { return .startJob(.reinitialize(from: .remote), cancelling: situation.job) }
         guard situation.cluster?.leaderMember?.connectionURL != nil else {
             return .refused(.leaderAddressUnknown(leader))

@@ -189,10 +189,8 @@ package actor HTTPServer {
     private static func setUpAcceptedConnection(_ channel: any Channel, _ state: HTTPServerState) throws {
         guard let settings = state.settings else { throw ChannelError.eof }
         let limit = min(settings.limits.maximumConnections, max(OpenFiles.limit - Self.reservedDescriptors, 64))
-        guard
-            state.connections.admit(
-                channel, limit: limit, until: state.time.now + settings.limits.firstRequestHeadTimeout)
-        else {
+        let timeout = settings.tls == nil ? settings.limits.firstRequestHeadTimeout : settings.limits.handshakeTimeout
+        guard state.connections.admit(channel, limit: limit, until: state.time.now + timeout) else {
             throw ChannelError.eof
         }
         channel.closeFuture.whenComplete { _ in state.connections.remove(channel) }

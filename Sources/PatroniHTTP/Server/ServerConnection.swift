@@ -5,6 +5,7 @@ import Logging
 import NIOCore
 import NIOHTTP1
 import NIOSSL
+import NIOTLS
 import PatroniPlatform
 import PatroniSupport
 
@@ -87,6 +88,9 @@ final class ServerConnection: ChannelDuplexHandler {
                 context.close(promise: nil)
             }
             return
+        }
+        if case .handshakeCompleted? = event as? TLSUserEvent, case .awaitingRequest = phase {
+            setTimeout(context, isIdle: true, settings.limits.firstRequestHeadTimeout)
         }
         if let event = event as? ChannelEvent, event == .inputClosed {
             hasClientClosedInput = true

@@ -36,7 +36,8 @@ package struct ServerLimits: Sendable {
     package var maximumBodySize = 1 << 20
     /// The maximum combined size of the request line and headers, 32 KiB by default.
     package var maximumHeadSize = 32 << 10
-    /// The timeout for the TLS handshake and the first request head.
+    package var handshakeTimeout: Duration = .seconds(10)
+    /// The timeout for the first request head, which begins after the TLS handshake.
     package var firstRequestHeadTimeout: Duration = .seconds(10)
     /// The timeout for the whole body, after which the server responds with 408.
     package var bodyTimeout: Duration = .seconds(10)

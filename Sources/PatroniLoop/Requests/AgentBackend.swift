@@ -101,6 +101,7 @@ package struct AgentBackend: APIBackend {
     }
 
     package func restart(_ request: RestartRequest) async -> RestartOutcome { await agent.restart(request) }
+    package func shutdownRefusal() async -> String? { await agent.shutdownRefusal }
     package func scheduleRestart(_ request: RestartRequest, at time: ScheduledTime) async -> Bool {
         await agent.scheduleRestart(request, at: time)
     }

@@ -45,6 +45,8 @@ final class RequestExecutor {
 
     // MARK: Called by the REST API
 
+    var shutdownRefusal: String? { requests.isClosed || requests.isShuttingDown ? RequestQueue.closedMessage : nil }
+
     /// Restarts PostgreSQL and waits for the outcome.
     func restart(_ request: RestartRequest, isolation: isolated any Actor = #isolation) async -> RestartOutcome {
         switch await requests.submit(ifClosed: .refused(RequestQueue.closedMessage), { .restart(request, $0) }) {
@@ -136,7 +138,7 @@ final class RequestExecutor {
     private func startRestart(_ request: RestartRequest, isolation: isolated any Actor = #isolation)
         -> RequestQueue.RestartResponse
     {
-        if requests.isClosed { return .refused(RequestQueue.closedMessage) }
+        if let shutdownRefusal { return .refused(shutdownRefusal) }
         if postgres.status == .starting { return .refused("postgres is still starting") }
         switch observations.evaluate(.restart(request)) {
         case .refused(let refusal):
@@ -153,7 +155,7 @@ final class RequestExecutor {
     private func startReinitialization(_ request: ReinitRequest, isolation: isolated any Actor = #isolation) async
         -> ReinitRefusal?
     {
-        if requests.isClosed { return ReinitRefusal(RequestQueue.closedMessage) }
+        if let shutdownRefusal { return ReinitRefusal(shutdownRefusal) }
         switch evaluate(request) {
         case .refused(.alreadyInProgress(let job)):
             return ReinitRefusal(OperatorRequestRefusal.alreadyInProgress(job).text, isJobInProgress: true)

@@ -22,8 +22,8 @@ final class RequestQueue {
         case started(outcome: PendingValue<JobOutcome>)
     }
 
-    /// The response to all requests after ``close()``.
-    static let closedMessage = "patroni is shutting down"
+    /// The response to all requests once a shutdown has been requested.
+    static let closedMessage = "shutdown already in progress"
 
     private var pending: [Request] = []
     private(set) var scheduledRestart: ScheduledRestart?

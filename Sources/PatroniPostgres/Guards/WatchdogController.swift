@@ -87,9 +87,11 @@ struct WatchdogController {
         }
         // If the lease expires in less than a second, stop sending keepalives and let the watchdog reset the node. The
         // next leader relies on that reset.
-        guard target.timeout(at: now, until: end) >= 1 else { return nil }
+        guard end - now >= .seconds(1) else { return nil }
         if isAwaitingRetry(target, now) { return nil }
         do throws(WatchdogProblem) {
+            // A reload can make the timeout too short for a device that is already armed.
+            if target.slackSeconds < 0, let problem = target.problem { throw problem }
             if device == nil { device = try start(target, driver) }
             return try sendKeepaliveIfDue(target, until: end, now)
         } catch {

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 709dc984226430db
+# Rendered by scripts/render-charts from chart 017edac86d59876c
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the

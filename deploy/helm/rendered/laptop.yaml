@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 709dc984226430db
+# Rendered by scripts/render-charts from chart 017edac86d59876c
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1
