@@ -203,9 +203,10 @@ package struct Promotion: Sendable, Hashable {
             releaseLockAndFinish(with: .failed("Promotion cancelled because the pre-promote script failed: \(why)"))
         case (.checkForInterveningLeader, .noInterveningLeader(let terms)):
             self.synchronousInputs = terms
+            // A key from an earlier synchronous period would be trusted again if that mode were enabled.
             step =
-                terms.isSynchronous
-                ? .writeSync(terms.syncValueToWrite, ifVersion: terms.sync.version)
+                terms.isSynchronous || !terms.sync.isEmpty
+                ? .writeSync(terms.isSynchronous ? terms.syncValueToWrite : .none, ifVersion: terms.sync.version)
                 : .setSynchronousStandbyNames(nil)
         case (.checkForInterveningLeader, .interveningLeader(let change)):
             releaseLockAndFinish(with: .postponed("another member has been the leader since the election: \(change)"))
@@ -237,7 +238,8 @@ package struct Promotion: Sendable, Hashable {
     /// might no longer be a synchronous standby, so the promotion is abandoned and the race starts again.
     private mutating func handleSyncWrite(_ outcome: WriteOutcome, _ isOurs: Bool) {
         switch outcome {
-        case .written: step = .setSynchronousStandbyNames(synchronousInputs?.standbyNames)
+        case .written:
+            step = .setSynchronousStandbyNames(synchronousInputs.flatMap { $0.isSynchronous ? $0.standbyNames : nil })
         case .conflict where isOurs:
             step = .finished(
                 .postponed("an earlier write from this member reached the DCS late and changed the /sync key"))

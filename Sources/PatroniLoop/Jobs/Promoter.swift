@@ -209,11 +209,11 @@ final class Promoter {
             return .syncWritten(.written(nil), isOurs: true)
         }
         var version = version
-        // The version of the key that this member has written with its takeover is not known yet.
-        if lease.current.raceSnapshot?.syncWrittenInSealedFailover != nil {
+        // A takeover has changed the key's version since the election. Clearing the key is safe for any version.
+        if lease.current.raceSnapshot?.syncWrittenInSealedFailover != nil || state.isEmpty {
             do throws(DCSError) {
                 let latest = try await dcs.readLatestCluster(by: lease.dcsRequestDeadline())
-                if latest.leaderName == me, latest.sync.leader == me { version = latest.sync.version }
+                if latest.leaderName == me, latest.sync.leader == me || state.isEmpty { version = latest.sync.version }
             } catch { return .syncWritten(.unknown(error), isOurs: false) }
         }
         let outcome = await syncReplication.writeSyncKey(state, ifVersion: version)

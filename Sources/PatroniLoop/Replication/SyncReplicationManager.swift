@@ -300,7 +300,12 @@ final class SyncReplicationManager {
     ///
     /// During a DCS outage `/sync` is unknown, so the primary keeps the value that it had when it stopped.
     func prepareForPrimaryStart(isolation: isolated any Actor = #isolation) async {
-        guard settings.managesSynchronousStandbys, let state = cluster.current else { return }
+        guard let state = cluster.current else { return }
+        guard settings.managesSynchronousStandbys else {
+            // The first commits wait for no standby, so a key from an earlier synchronous period becomes false.
+            if !state.sync.isEmpty, lease.isValid { _ = await writeSyncKey(.none, ifVersion: state.sync.version) }
+            return
+        }
         let names =
             await rewriteSyncKeyToBlockDelayedWrites(state.sync).map(requiredStandbyNames)
             ?? standbyNamesOfAllCandidates(in: state)

@@ -198,6 +198,8 @@ enum RegressionSeeds {
         SimulationID(seed: 2_659_901_239_515, mode: .mixed),
         // A rebooted leader found a failsafe promise to its name. It never used the lock, which never expired.
         SimulationID(seed: 43_000_658, mode: .mixedInShorterTime),
+        // An asynchronous promotion left the old `/sync` in place, and synchronous mode was enabled again before it ended.
+        SimulationID(seed: 45_000_650, mode: .mixedInShorterTime),
     ]
 
     /// Seeds that still violate an invariant because their bug is not fixed. The simulator prints these violations but
