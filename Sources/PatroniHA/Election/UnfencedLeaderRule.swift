@@ -25,7 +25,10 @@ enum UnfencedLeaderRule {
             return nil
         }
         let wait = Decision.endCycle(.formerLeaderRunsWithoutAgent(leader.name), again: .seconds(1))
-        if situation.observation.isStreamingFromServerWithoutAgent { return wait }
+        // A former standby leader streams from the other site until it is promoted.
+        if situation.observation.isStreamingFromServerWithoutAgent, situation.ruleState.configuredUpstream != .remote {
+            return wait
+        }
         guard leader.connectionURL != nil else { return nil }
         guard let isRunning = situation.facts.isFormerLeaderServerRunning else {
             return .fetch(.serverOfFormerLeader(leader.name))

@@ -200,6 +200,8 @@ enum RegressionSeeds {
         SimulationID(seed: 43_000_658, mode: .mixedInShorterTime),
         // An asynchronous promotion left the old `/sync` in place, and synchronous mode was enabled again before it ended.
         SimulationID(seed: 45_000_650, mode: .mixedInShorterTime),
+        // After `promote-cluster` and maintenance mode, the other site's primary was taken for an unfenced former leader.
+        SimulationID(seed: 46_002_268, mode: .mixedInShorterTime),
     ]
 
     /// Seeds that still violate an invariant because their bug is not fixed. The simulator prints these violations but
