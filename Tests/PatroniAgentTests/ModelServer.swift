@@ -316,6 +316,7 @@ actor ModelServer: AllServerCapabilities {
     func shutdownCheckpoint(by deadline: Moment) async -> ShutdownCheckpoint? {
         control == .shutDown ? checkpoint : nil
     }
+    func endOfWAL(by deadline: Moment) async -> LSN? { nil }
     func setStandbyLeader(_ isStandbyLeader: Bool) async {}
     func setConfirmsDemotion(_ confirmsDemotion: Bool) async {}
     func apply(_ settings: PostgresSettings, cluster: ClusterSettings, force: Bool) async {}

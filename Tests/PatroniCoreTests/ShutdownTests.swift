@@ -66,6 +66,16 @@ import Testing
         #expect(shutdown.nextStep() == .finished(.stopped))
     }
 
+    @Test func `a lock that was released before the checkpoint is not released again`() {
+        var shutdown = Self.stopping()
+        shutdown.record(.successorHasAllWAL(LSN(180)))
+        #expect(shutdown.nextStep() == .releaseLock(position: LSN(180)))
+        shutdown.record(.lockReleased(.written(nil)))
+        #expect(shutdown.nextStep() == .waitForCheckpointOrExit(atMost: nil))
+        shutdown.record(.serverStopped(Self.checkpoint))
+        #expect(shutdown.nextStep() == .publishMemberAsStopped)
+    }
+
     private static func becomingStandby(isArchiving: Bool) -> ShutdownSequence {
         var shutdown = ShutdownSequence(
             .primary.ofStandbyCluster, purpose: .becomingStandbyCluster(isArchiving: isArchiving))

@@ -229,6 +229,9 @@ extension ShutdownRecord {
             case (.requestStop(let mode), _): return line("requested PostgreSQL shutdown (\(mode.rawValue) mode)")
             case (_, .checkpointWritten(let checkpoint, _)):
                 return line("PostgreSQL wrote its last WAL record at LSN \(checkpoint.lastLeaderLSN)", took: step.took)
+            case (_, .successorHasAllWAL(let end)):
+                return line(
+                    "the shutdown checkpoint was slow, and a replica had all WAL up to LSN \(end)", took: step.took)
             case (_, .serverStopped): return line("PostgreSQL stopped", took: step.took)
             case (_, .stopFailed(let why)): return line("could not stop PostgreSQL: \(why)")
             case (.releaseLock, .lockReleased(.written)): return line("released the leader lock", took: step.took)

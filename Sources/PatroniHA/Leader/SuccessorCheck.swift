@@ -39,6 +39,12 @@ extension Situation {
         return electionWithoutThisLeader().handoverObstacle(of: candidate) == nil ? decision : nil
     }
 
+    /// Whether the election would have a winner that has received the WAL up to `end`.
+    package func hasSuccessor(withWALUpTo end: LSN) -> Bool {
+        let election = electionWithoutThisLeader()
+        return election.winner.flatMap { election[$0] }.map { $0.lsn >= end } ?? false
+    }
+
     /// Whether a leader should abandon a shutdown during which its storage or its server has stalled for `ttl`. The lock of an
     /// exiting Patroni expires after that time. Otherwise the failover must be requested, or lose no commits.
     package var shouldAbandonStalledShutdown: Bool {

@@ -8,7 +8,8 @@ import PatroniSupport
 ///
 /// The running job is cancelled first. In maintenance mode nothing else changes. Otherwise PostgreSQL gets a fast
 /// shutdown. The leader lock is released as soon as a candidate has the shutdown checkpoint. Finally the member is
-/// published as "stopped" (HA-012 to HA-015).
+/// published as "stopped" (HA-012 to HA-015). An exiting agent does not wait for a slow checkpoint if the successor has all
+/// WAL before it.
 ///
 /// If no candidate receives the checkpoint before the postmaster exits, ``HandoverAfterExit`` decides whether the lock is
 /// kept. A manual failover always releases it, because the operator accepts a loss of commits.
@@ -49,6 +50,8 @@ package struct ShutdownSequence: Sendable, Hashable {
         case stopRequested
         /// `pg_control` shows "shut down" while the postmaster is still running.
         case checkpointWritten(ShutdownCheckpoint, at: Moment)
+        /// The checkpoint is overdue. PostgreSQL can no longer commit, and the successor has its WAL, which ends at this LSN.
+        case successorHasAllWAL(LSN)
         /// Nothing changed before the timeout.
         case timedOut
         case peerStatusesReceived([PeerStatus], at: Moment)
@@ -66,7 +69,7 @@ package struct ShutdownSequence: Sendable, Hashable {
             case jobEnded, stopRequested = "stopOrdered", checkpointWritten, timedOut = "nothingYet",
                 peerStatusesReceived = "peers",
                 serverStopped, stopFailed, lockReleased = "keyReleased"
-            case lastLSNWrittenToDCS = "positionWritten", memberPublished, membersRead
+            case lastLSNWrittenToDCS = "positionWritten", memberPublished, membersRead, successorHasAllWAL
         }
         private enum CheckpointWrittenCodingKeys: String, CodingKey { case _0, at }
         private enum PeerStatusesReceivedCodingKeys: String, CodingKey { case _0, at }
@@ -206,6 +209,8 @@ package struct ShutdownSequence: Sendable, Hashable {
         case (_, .serverStopped(let checkpoint)): handleServerStop(checkpoint)
         case (.notStarted, .stopRequested): phase = .stopping
         case (.stopping, .checkpointWritten(let checkpoint, let now)): handleCheckpoint(checkpoint, now)
+        case (.stopping, .successorHasAllWAL(let end)):
+            phase = .releasingLock(position: end, hasPostmasterExited: false)
         case (.handingOverLock(let handover, .queryCandidates), .peerStatusesReceived(let peers, let now)):
             evaluateHandover(handover, peers, now)
         case (.handingOverLock(let handover, .writeLastLSNToDCS(let pause)), .lastLSNWrittenToDCS):

@@ -133,7 +133,8 @@ final class ShutdownCoordinator {
         // Each run has its own stop result, because the agent's shutdown can overlap a demotion that is still waiting
         // for PostgreSQL to exit.
         let stopResult = StopResult()
-        var hasCheckpoint = false
+        let earlyHandover = PendingValue<LSN>()
+        var hasFinalLSN = false
         var monitoring: Task<Bool, Never>?
         defer { monitoring?.cancel() }
         while true {
@@ -149,17 +150,19 @@ final class ShutdownCoordinator {
                     await citusWorker.pauseClients()
                 }
                 beginFastShutdown(after: observation, reportingTo: stopResult)
-                if wasLeader { monitoring = superviseLeaderShutdown(stopResult) }
+                if wasLeader { monitoring = superviseLeaderShutdown(stopResult, earlyHandover) }
                 event = .stopRequested
             case .waitForCheckpointOrExit(let timeout):
                 event = await waitForShutdownCheckpointOrExit(
-                    stopResult, timeout: timeout, hasCheckpoint: hasCheckpoint, wasLeader: wasLeader)
-                if case .checkpointWritten = event {
-                    hasCheckpoint = true
+                    stopResult, earlyHandover, timeout: timeout, hasFinalLSN: hasFinalLSN, wasLeader: wasLeader)
+                switch event {
+                case .checkpointWritten, .successorHasAllWAL:
+                    hasFinalLSN = true
                     leaseKeeper.record(.writesStopped)
-                } else if case .serverStopped = event {
+                case .serverStopped:
                     monitoring?.cancel()
                     if await monitoring?.value == true { return .stopped }
+                default: break
                 }
             case .queryPeerLSNs(let members):
                 let statuses = await peers.status(of: members, by: now + .seconds(2))
@@ -190,11 +193,11 @@ final class ShutdownCoordinator {
         }
     }
 
-    /// Returns the task of ``StalledShutdownMonitor/start(isolation:)``.
-    private func superviseLeaderShutdown(_ result: StopResult, isolation: isolated any Actor = #isolation) -> Task<
-        Bool, Never
-    > {
-        let monitoring = stalledShutdown.start()
+    /// Returns the task of ``StalledShutdownMonitor/start(reportingTo:isolation:)``.
+    private func superviseLeaderShutdown(
+        _ result: StopResult, _ earlyHandover: PendingValue<LSN>, isolation: isolated any Actor = #isolation
+    ) -> Task<Bool, Never> {
+        let monitoring = stalledShutdown.start(reportingTo: earlyHandover)
         _ = fence.start(result, notBefore: now)
         // A killed process does not exit while it is blocked on storage.
         Task { if await monitoring.value { result.resolve(.success(())) } }
@@ -238,9 +241,10 @@ final class ShutdownCoordinator {
         }
     }
 
-    /// Waits for the shutdown checkpoint, the postmaster's exit or the timeout.
+    /// Waits for the shutdown checkpoint, an early handover, the postmaster's exit or the timeout.
     private func waitForShutdownCheckpointOrExit(
-        _ stopResult: StopResult, timeout: Duration?, hasCheckpoint: Bool, wasLeader: Bool,
+        _ stopResult: StopResult, _ earlyHandover: PendingValue<LSN>, timeout: Duration?, hasFinalLSN: Bool,
+        wasLeader: Bool,
         isolation: isolated any Actor = #isolation
     ) async -> ShutdownSequence.Event {
         let deadline = timeout.map { now + $0 }
@@ -251,8 +255,13 @@ final class ShutdownCoordinator {
             case .failure(let failure): return .stopFailed(failure.explanation)
             case nil: break
             }
-            if !hasCheckpoint, let checkpoint = await monitor.shutdownCheckpoint(by: now + .seconds(2)) {
+            if !hasFinalLSN, let checkpoint = await monitor.shutdownCheckpoint(by: now + .seconds(2)) {
                 return .checkpointWritten(checkpoint, at: now)
+            }
+            if !hasFinalLSN, let end = earlyHandover.resolvedValue {
+                log.warning(
+                    "releasing the leader lock before the slow shutdown checkpoint, because a replica has all WAL")
+                return .successorHasAllWAL(end)
             }
             if let deadline, now >= deadline { return .timedOut }
             if let due = stoppingStateDue, now >= due {

@@ -7,7 +7,7 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// A slow shutdown is left alone, unless an operator requests a failover, or only this member's storage or server has
+/// A slow shutdown is not interrupted, unless an operator requests a failover, or only this member's storage or server has
 /// stalled.
 final class StalledShutdownMonitor {
     private static let interval: Duration = .seconds(2)
@@ -59,7 +59,11 @@ final class StalledShutdownMonitor {
 
     /// Monitors a shutdown until the returned task is cancelled. The task returns true if it has stopped PostgreSQL in
     /// immediate mode and released the leader lock.
-    func start(isolation: isolated any Actor = #isolation) -> Task<Bool, Never> {
+    ///
+    /// - Parameter earlyHandover: Receives the end of the WAL if the lock should be released before the shutdown checkpoint.
+    func start(reportingTo earlyHandover: PendingValue<LSN>? = nil, isolation: isolated any Actor = #isolation)
+        -> Task<Bool, Never>
+    {
         let (began, earlierRequest) = (now, cluster.lastKnown?.failover)
         storageWorkedAt = began
         return Task {
@@ -73,6 +77,12 @@ final class StalledShutdownMonitor {
                     log.error("stopping PostgreSQL in immediate mode and releasing the leader lock: \(reason)")
                     // The caller cancels this task as soon as PostgreSQL has exited.
                     return await Task { await giveUp(isolation: isolation) }.value
+                }
+                // The lock of an exiting Patroni can expire after this time.
+                if let earlyHandover, now - began >= settings.ttl - settings.loopWait,
+                    let end = await endOfWALThatSuccessorHas(isolation: isolation)
+                {
+                    earlyHandover.resolve(end)
                 }
                 await time.sleep(until: now + Self.interval)
             }
@@ -109,6 +119,19 @@ final class StalledShutdownMonitor {
         guard situation.shouldAbandonStalledShutdown else { return nil }
         if hasStorageStalled { return "the storage has completed no write for ttl, and another member can take over" }
         return await isServerHung() ? "PostgreSQL shows no activity, and another member can take over" : nil
+    }
+
+    /// Returns the end of the WAL if this server will never commit again, and a promotion would lose none of its commits.
+    /// A restart or a switchover waits for the checkpoint instead, because the server would otherwise need a rewind.
+    private func endOfWALThatSuccessorHas(isolation: isolated any Actor) async -> LSN? {
+        guard observations.current().isAgentShuttingDown, await postmaster.isFenced(),
+            let state = try? await dcs.readCluster(by: now + Self.interval), state.leaderName == me,
+            let end = await monitor.endOfWAL(by: now + settings.retryTimeout)
+        else { return nil }
+        var facts = CycleFacts()
+        facts.peers = await factFetcher.peerStatuses()
+        let situation = Situation(observations.observation(of: .cluster(state)), ruleState.current, facts)
+        return situation.hasSuccessor(withWALUpTo: end) ? end : nil
     }
 
     private var isServerUnresponsive: Bool {

@@ -34,6 +34,8 @@ package protocol ServerMonitoring: Sendable {
     /// Returns the shutdown checkpoint, or nil until `pg_control` records a clean shutdown. PostgreSQL writes that record before
     /// the postmaster exits (HA-013, HA-320).
     func shutdownCheckpoint(by deadline: Moment) async -> ShutdownCheckpoint?
+    /// Returns the end of the last complete record in `pg_wal`, or nil if it cannot be read in time. It needs no connection.
+    func endOfWAL(by deadline: Moment) async -> LSN?
     /// Reads the server's history file for `timeline`. Returns nil if the file cannot be read.
     func history(of timeline: Timeline, by deadline: Moment) async -> TimelineHistory?
 }

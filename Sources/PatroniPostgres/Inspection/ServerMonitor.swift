@@ -315,6 +315,15 @@ final class ServerMonitor {
         return await instance.controlDataReader.shutdownCheckpoint(control, by: deadline)
     }
 
+    func endOfWAL(by deadline: Moment) async -> LSN? {
+        guard let control = try? await instance.controlDataReader.read(by: deadline),
+            let checkpoint = control.checkpoint, let timeline = control.timeline
+        else { return nil }
+        let wal = instance.settings.dataDirectory.appending("pg_wal")
+        return await offPool(by: deadline) { UnreplayedWALScanner.findEnd(in: wal, from: checkpoint, on: timeline) }
+            ?? nil
+    }
+
     func history(of timeline: Timeline, by deadline: Moment) async -> TimelineHistory? {
         guard timeline > Timeline(1) else { return TimelineHistory(rows: []) }
         let wal = instance.settings.dataDirectory.appending("pg_wal")

@@ -68,6 +68,8 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
 
     func isFenced() async -> Bool { bug == .crashesSlowShutdown ? false : await inner.isFenced() }
 
+    func endOfWAL(by deadline: Moment) async -> LSN? { await inner.endOfWAL(by: deadline) }
+
     func shutdownCheckpoint(by deadline: Moment) async -> ShutdownCheckpoint? {
         if bug == .handsOverWithoutCheckpoint {
             return await inner.shutdownCheckpoint(by: deadline).map { _ in ShutdownCheckpoint(location: LSN(1)) }

@@ -126,6 +126,13 @@ struct SimulatedServer: AllServerCapabilities {
         return world.postgresServers.shutdownCheckpoint(of: id)
     }
 
+    func endOfWAL(by deadline: Moment) async -> LSN? {
+        await uninterruptibleDelay(.milliseconds(1)...(.milliseconds(8)))
+        if isDiskStalled || agentProcess.isDead { return nil }
+        world.postgresServers.advance(to: world.now)
+        return world.postgresServers[id].files?.wal.end
+    }
+
     func history(of timeline: Timeline, by deadline: Moment) async -> TimelineHistory? {
         await world.suspend(agentProcess, .milliseconds(2))
         world.postgresServers.advance(to: world.now)

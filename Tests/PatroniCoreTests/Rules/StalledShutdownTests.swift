@@ -23,6 +23,17 @@ import Testing
         #expect(!Self.isAbandoned(Self.exiting, storage: ["beta": false, "gamma": false]))
     }
 
+    @Test func `the lock is released before the checkpoint only if the winner has all WAL`() {
+        func hasSuccessor(_ peers: PeerStatus...) -> Bool {
+            var facts = CycleFacts()
+            facts.peers = peers
+            return Situation(Self.exiting, RuleState(), facts).hasSuccessor(withWALUpTo: LSN(200))
+        }
+        #expect(hasSuccessor(.standby("beta", at: 199), .standby("gamma", at: 200)))
+        #expect(!hasSuccessor(.standby("beta", at: 199), .silent("gamma")))
+        #expect(!hasSuccessor(.silent("beta"), .silent("gamma")))
+    }
+
     @Test func `a replica that lags too far to be elected is not a successor`() {
         #expect(!Self.isAbandoned(Self.exiting.cluster { $0.status.leaderLSN = LSN(1 << 30) }))
     }
