@@ -28,10 +28,10 @@ import Testing
     }
 
     private func check(
-        _ postgres: JSONObject, etcd: Int? = nil, ignoresListenPorts: Bool = false
+        _ postgres: JSONObject, etcd: Int? = nil, consul: JSONObject? = nil, ignoresListenPorts: Bool = false
     ) async -> [String] {
         let section = (["listen": "127.0.0.1:1", "connect_address": "10.0.0.1:1"] as JSONObject).patched(with: postgres)
-        let tree: JSONObject = [
+        var tree: JSONObject = [
             "name": "a", "scope": "s", "restapi": ["listen": "127.0.0.1:1", "connect_address": "10.0.0.1:1"],
             etcd == nil ? "embedded" : "etcd3": ["host": .string("127.0.0.1:\(etcd ?? 0)"), "path": "/s"],
             "postgresql": .object(
@@ -39,7 +39,22 @@ import Testing
                     "authentication": ["replication": ["username": "r"], "superuser": ["username": "s"]]
                 ])),
         ]
+        if let consul {
+            tree["embedded"] = nil
+            tree["consul"] = .object(consul)
+        }
         return await ConfigurationCheck(ignoresListenPorts: ignoresListenPorts).errors(in: tree)
+    }
+
+    private func listeningSocket() -> (descriptor: Int32, port: Int) {
+        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
+        #expect(listen(descriptor, 5) == 0)
+        var address = sockaddr_in()
+        var size = socklen_t(MemoryLayout<sockaddr_in>.size)
+        withUnsafeMutablePointer(to: &address) {
+            _ = $0.withMemoryRebound(to: sockaddr.self, capacity: 1) { getsockname(descriptor, $0, &size) }
+        }
+        return (descriptor, Int(UInt16(bigEndian: address.sin_port)))
     }
 
     @Test func `programs have to be there, data may be there`() async throws {
@@ -75,17 +90,24 @@ import Testing
         }
     }
 
+    @Test func `the Consul agent is probed at the address that the member would use`() async throws {
+        try await withFolders { programs, data in
+            let (descriptor, port) = listeningSocket()
+            defer { close(descriptor) }
+            let settings: JSONObject = ["bin_dir": .string(programs), "data_dir": .string(data)]
+            let host = "127.0.0.1:\(port)"
+            #expect(await check(settings, consul: ["host": .string(host)]) == [])
+            #expect(await check(settings, consul: ["host": "127.0.0.1:1", "port": .int(Int64(port))]) == [])
+            #expect(await check(settings, consul: ["host": "127.0.0.1:1", "url": .string("http://\(host)")]) == [])
+            let errors = await check(settings, consul: ["host": .string(host), "port": 1])
+            #expect(errors == ["consul.host \(host) didn't pass validation: \(host) (port 1) is not reachable"])
+        }
+    }
+
     @Test func `a port that is taken is told, and a store that nobody reaches`() async throws {
         try await withFolders { programs, data in
-            let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
+            let (descriptor, port) = listeningSocket()
             defer { close(descriptor) }
-            #expect(listen(descriptor, 5) == 0)
-            var address = sockaddr_in()
-            var size = socklen_t(MemoryLayout<sockaddr_in>.size)
-            withUnsafeMutablePointer(to: &address) {
-                _ = $0.withMemoryRebound(to: sockaddr.self, capacity: 1) { getsockname(descriptor, $0, &size) }
-            }
-            let port = Int(UInt16(bigEndian: address.sin_port))
             let settings: JSONObject = [
                 "bin_dir": .string(programs), "data_dir": .string(data), "listen": .string("*:\(port)"),
             ]

@@ -158,6 +158,8 @@ import Testing
         )
         #expect(plain.serviceCheckInterval == "5s" && !plain.registersService && plain.sessionHealthChecks.isEmpty)
         #expect(try consul("{url: 'https://h:1'}")?.endpoint == Endpoint(host: "h", port: 1))
+        #expect(try consul("{host: 'h:1'}")?.endpoint == Endpoint(host: "h", port: 1))
+        #expect(try consul("{host: 'h:1', port: 2}")?.endpoint == Endpoint(host: "h", port: 2))
         let all = try #require(
             try consul(
                 """
