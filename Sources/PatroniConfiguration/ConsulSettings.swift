@@ -43,7 +43,9 @@ extension ConsulSettings {
                     invalid value "\(Redaction.redactURL(text))" for setting "consul.host": expected host or host:port
                     """)
             }
-            endpoint = Endpoint(host: split.host, port: split.port)
+            // An explicit `consul.port` overrides the port in `consul.host` (CFG-147).
+            let hasExplicitPort = reader.configuredValue("consul.port") != nil
+            endpoint = Endpoint(host: split.host, port: hasExplicitPort ? endpoint.port : split.port)
         }
         token = reader.nonEmptyText("consul.token")
         datacenter = reader.nonEmptyText("consul.dc")

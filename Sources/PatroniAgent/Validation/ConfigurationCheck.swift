@@ -41,6 +41,8 @@ struct ConfigurationCheck: Sendable {
             return Self.validationFailureMessages(await offPool { listenError(hosts: hosts, port) })
         case .reachable(let servers):
             return Self.validationFailureMessages(await offPool { reachabilityError(servers: servers) })
+        case .serverIsReachable(let server, let label):
+            return Self.validationFailureMessages(await offPool { reachabilityError(servers: [server], label: label) })
         case .hasBinary(let name, let folder):
             return Self.validationFailureMessages(
                 name.isEmpty ? "is an empty string" : Self.missingBinaryError(name, in: folder))
@@ -76,11 +78,11 @@ struct ConfigurationCheck: Sendable {
         return nil
     }
 
-    private func reachabilityError(servers: [Endpoint]) -> String? {
+    private func reachabilityError(servers: [Endpoint], label: String? = nil) -> String? {
         for server in servers {
             switch PortProbe.probe(server.host, server.port, timeout: portProbeTimeout) {
             case .unknownHost(let reason): return reason
-            case .unreachable: return Redaction.redactURL("\(server)") + " is not reachable"
+            case .unreachable: return Redaction.redactURL(label ?? "\(server)") + " is not reachable"
             case .accepted: break
             }
         }

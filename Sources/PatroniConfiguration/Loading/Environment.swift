@@ -144,6 +144,8 @@ struct EnvironmentReader {
         case .list, .lines, .commandLineOptions, .listOfMappings: return parseList(text, variable: variable)
         case .mapping: return parseMapping(text, variable: variable)
         case .textOrList where !text.contains("%("): return parseList(text, variable: variable)
+        // The agent accepts any value for this setting, but `--validate-config` requires an integer (CFG-352).
+        case .anything where setting.path == "restapi.thread_pool_size": return parseInteger(text, variable: variable)
         case .text, .choice, .address, .hostListWithPort, .textOrList, .anything: return .string(text)
         }
     }

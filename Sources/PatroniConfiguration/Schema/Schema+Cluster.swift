@@ -14,7 +14,7 @@ extension Schema {
                 help: "Address of the Consul agent."),
             Setting(
                 "consul.port", .integer(1...65535), default: 8500, .agentRestart, env: "CONSUL_PORT",
-                help: "Port of the Consul agent."),
+                help: "Port of the Consul agent. It overrides a port in consul.host."),
             Setting(
                 "consul.url", .text, .agentRestart, env: "CONSUL_URL",
                 help: "URL of the Consul agent, as an alternative to consul.host."),

@@ -33,8 +33,8 @@ extension Schema {
         enable_partitionwise_aggregate enable_partitionwise_join enable_presorted_aggregate
         enable_self_join_elimination enable_seqscan enable_sort enable_tidscan escape_string_warning event_source
         event_triggers exit_on_error extension_control_path extension_destdir external_pid_file extra_float_digits
-        file_copy_method force_parallel_mode from_collapse_limit fsync full_page_writes geqo geqo_effort
-        geqo_generations geqo_pool_size geqo_seed geqo_selection_bias geqo_threshold gin_fuzzy_search_limit
+        file_copy_method file_extend_method force_parallel_mode from_collapse_limit fsync full_page_writes geqo
+        geqo_effort geqo_generations geqo_pool_size geqo_seed geqo_selection_bias geqo_threshold gin_fuzzy_search_limit
         gin_pending_list_limit gss_accept_delegation hash_mem_multiplier hba_file hosts_file hot_standby
         hot_standby_feedback huge_page_size huge_pages icu_validation_level ident_file
         idle_in_transaction_session_timeout idle_replication_slot_timeout idle_session_timeout

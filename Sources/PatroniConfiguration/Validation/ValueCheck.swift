@@ -110,6 +110,8 @@ package enum HostRequirement: Sendable, Hashable {
     case portIsFree(hosts: [String], port: Int)
     /// Whether a server responds at each of these addresses.
     case reachable([Endpoint])
+    /// Whether a server responds at this address. The error message calls the address `label`.
+    case serverIsReachable(Endpoint, label: String)
     /// Whether the directory is empty or missing, or contains data of the same version as the `postgres` binary.
     case compatibleDataDirectory(String, binaries: String, postgres: String)
     /// Whether the binary is in the directory. An empty directory string means PATH.

@@ -92,7 +92,7 @@ struct ValueChecksByPath {
                     : nil
             }
         }
-        for (dcs, port) in [("consul", 8500), ("etcd", 2379), ("etcd3", 2379), ("zookeeper", 2181)] {
+        for (dcs, port) in [("etcd", 2379), ("etcd3", 2379), ("zookeeper", 2181)] {
             let port = tree.value("\(dcs).port")?.int.map { Int(clamping: $0) } ?? port
             let servers = ValueCheck.hostCheck { text in
                 let parts = text.split(separator: ",").map { HostPortParser.split(String($0), defaultPort: port) }
@@ -101,6 +101,21 @@ struct ValueChecksByPath {
             }
             checks["\(dcs).host"] = servers
             checks["\(dcs).hosts"] = .oneOrMore(servers)
+        }
+        checks["consul.host"] = consulHostCheck
+    }
+
+    /// Probes the address that the agent would use: `consul.url` replaces the host, and `consul.port` overrides its port.
+    private var consulHostCheck: ValueCheck {
+        if tree.value("consul.url") != nil { return .string }
+        let configuredPort = tree.value("consul.port")?.int ?? 0
+        let explicitPort: Int? = configuredPort >= 1 && configuredPort <= 65_535 ? Int(configuredPort) : nil
+        return .hostCheck { text in
+            guard let address = HostPortParser.split(text, defaultPort: 8500) else { return nil }
+            let port = explicitPort ?? address.port
+            let isPortInText = HostPortParser.split(text, defaultPort: nil)?.port == port
+            let label = isPortInText ? text : "\(text) (port \(port))"
+            return .serverIsReachable(Endpoint(host: address.host, port: port), label: label)
         }
     }
 

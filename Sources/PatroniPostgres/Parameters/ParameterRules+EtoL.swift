@@ -38,6 +38,7 @@ extension ParameterRule {
         .text("external_pid_file"),
         .integer("extra_float_digits", -15, 3),
         .enumeration("file_copy_method", ["copy", "clone"], from: 18_0000),
+        .enumeration("file_extend_method", ["posix_fallocate", "write_zeros"], from: 19_0000),
         .boolOrKeyword("force_parallel_mode", ["regress"], until: 16_0000),
         .integer("from_collapse_limit", 1, 2_147_483_647),
         .bool("fsync"),
