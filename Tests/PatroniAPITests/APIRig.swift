@@ -27,6 +27,7 @@ final class NotingBackend: APIBackend {
         var fetchedPaths: Set<String> = []
         var restart = RestartOutcome.restarted
         var scheduled = true
+        var shutdownRefusal: String?
         var reinitializeRefusal: ReinitRefusal?
         var flight = FlightLog()
         /// What PostgreSQL says; nil: the same as the loop saw.
@@ -148,7 +149,7 @@ final class NotingBackend: APIBackend {
         return notes.withLock { $0.restart }
     }
 
-    func shutdownRefusal() async -> String? { nil }
+    func shutdownRefusal() async -> String? { notes.withLock { $0.shutdownRefusal } }
 
     func scheduleRestart(_ request: RestartRequest, at: ScheduledTime) async -> Bool {
         note("restart at \(at.iso8601Text) \(Self.words(request))")

@@ -225,6 +225,17 @@ import Testing
         }
     }
 
+    @Test func `no restart is scheduled or deleted during a shutdown`() async throws {
+        try await withAPI { rig in
+            rig.backend.change { $0.shutdownRefusal = "shutdown already in progress" }
+            let scheduled = try await rig.ask(.post, "/restart", #"{"schedule": "2101-01-01 12:00+00"}"#)
+            let deleted = try await rig.ask(.delete, "/restart")
+            #expect(scheduled == Answer(status: 503, body: "shutdown already in progress"))
+            #expect(deleted == scheduled)
+            #expect(rig.backend.calls.isEmpty)
+        }
+    }
+
     @Test func `a restart that is not done says why`() async throws {
         try await withAPI { rig in
             rig.backend.change {

@@ -192,6 +192,16 @@ private struct Leashed: LeaseGuard {
         #expect(pipe.heard() == "V")
     }
 
+    @Test(arguments: [true, false])
+    func `a reload that makes the watchdog usable arms it`(wasOff: Bool) {
+        var keeper = WatchdogController(log: Self.log)
+        let end = start + .seconds(30)
+        _ = keeper.update(wasOff ? order(mode: .off, until: end) : order(loopWait: 29, until: end), at: start)
+        #expect(!keeper.isArmed)
+        _ = keeper.update(order(until: end), at: start + .seconds(1))
+        #expect(keeper.isArmed)
+    }
+
     @Test func `a margin that leaves no timeout disarms the device instead of resetting the node`() {
         var keeper = WatchdogController(log: Self.log)
         _ = keeper.update(order(until: start + .seconds(30)), at: start)

@@ -37,6 +37,15 @@ import Testing
         #expect(settings.applyingOverrides(for: .standbyLeader) == settings)
     }
 
+    /// NEXT-059.
+    @Test func `pg_hosts has a variant for each role`() throws {
+        let settings = try configuration(
+            ["postgresql": ["pg_hosts": ["base"]]], dynamic: ["postgresql": ["pg_hosts_replica": ["replica"]]]
+        ).postgres
+        #expect(settings.applyingOverrides(for: .primary).hostsLines == ["base"])
+        #expect(settings.applyingOverrides(for: .replica).hostsLines == ["replica"])
+    }
+
     @Test func `rules that would survive a role change are reported`() {
         let dynamic: JSONObject = ["postgresql": ["pg_hba_primary": ["rule"]]]
         #expect(

@@ -36,6 +36,17 @@ import Testing
         #expect(api.serverTokens == "productonly")
     }
 
+    @Test func `the REST API timeouts are read as seconds`() throws {
+        let api = try agent("restapi: {handshake_timeout: 3, request_timeout: 7}").restAPI
+        #expect(api.handshakeTimeout == Duration.seconds(3))
+        #expect(api.requestTimeout == Duration.seconds(7))
+    }
+
+    @Test(arguments: ["1e400", "1e300", "1e308TB", "99999999999999999999"])
+    func `a number that overflows is invalid`(text: String) {
+        #expect(SettingNumberParser.integer(text, unit: "kB") == nil)
+    }
+
     @Test func `where PostgreSQL is`() throws {
         let plain = try agent("{}").postgres
         #expect(plain.configDirectory == plain.dataDirectory && plain.configBaseName == "postgresql")

@@ -83,6 +83,11 @@ import Testing
                 == .startJob(.reinitialize(from: .leader("alpha")), cancelling: .rewind(from: "alpha")))
     }
 
+    @Test func `force does not cancel a promotion`() {
+        let refusal = Self.refusal(.reinitialize(force: true, fromLeader: false), .standby.busy(.promote))
+        #expect(refusal == "promote already in progress")
+    }
+
     @Test func `a leader is never reinitialised, nor anybody without a leader`() {
         #expect(Self.refusal(Self.reinitialize, .primary) == "I am the leader, can not reinitialize")
         #expect(Self.refusal(Self.reinitialize, .standby.unlocked) == "Cluster has no leader, can not reinitialize")

@@ -50,6 +50,12 @@ import Testing
         #expect(throws: ControlFile.ParseError.wrongChecksum) { try ControlFile.parse(damaged).get() }
     }
 
+    /// NEXT-072.
+    @Test func `a checkpoint includes unlogged tables since PostgreSQL 19`() {
+        #expect(PostmasterController.checkpointStatement(version: 180_000) == "CHECKPOINT")
+        #expect(PostmasterController.checkpointStatement(version: 190_000) == "CHECKPOINT (FLUSH_UNLOGGED)")
+    }
+
     @Test func `a copy that was never started is nobody's former primary`() async throws {
         try await withServer { primary in
             _ = try await primary.start()

@@ -41,6 +41,13 @@ import Testing
         #expect(archive.parameters["restore_command"] == "fetch %f")
     }
 
+    @Test(arguments: [JSON.null, JSON.string("")])
+    func `an empty primary_slot_name selects no slot`(name: JSON) throws {
+        let source = try remote(["host": "a", "primary_slot_name": name])
+        let recovery = RecoveryConfiguration.following(remote: source, LocalServer.sample(), useSlots: true)
+        #expect(recovery.parameters["primary_slot_name"] == nil)
+    }
+
     @Test func `its replicas restore from the same archive, but nothing holds them back`() throws {
         let server = LocalServer.sample(version: 150_000)
         let remote = try remote([

@@ -140,6 +140,23 @@ extension LocalServer {
         #expect(new["sslnegotiation"] == "postgres")
     }
 
+    /// NEXT-059.
+    @Test func `pg_hosts is written since PostgreSQL 19, unless hosts_file names another file`() {
+        func configuration(_ version: Int) -> ServerConfiguration {
+            var server = LocalServer.sample(version: version)
+            server.settings.hostsLines = ["db.example a.crt a.key"]
+            return ServerConfiguration(server)
+        }
+        let (old, new) = (configuration(180_000), configuration(190_000))
+        let plain = DesiredConfiguration(parameters: [:])
+        #expect(old.authenticationFileContents(plain).hosts == nil)
+        #expect(!old.text(plain).text.contains("hosts_file"))
+        #expect(new.authenticationFileContents(plain).hosts?.hasSuffix("\ndb.example a.crt a.key\n") == true)
+        #expect(new.text(plain).text.contains("hosts_file = '/data/postgresql0/pg_hosts.conf'"))
+        let elsewhere = DesiredConfiguration(parameters: ["hosts_file": "/etc/other.conf"])
+        #expect(new.authenticationFileContents(elsewhere).hosts == nil)
+    }
+
     @Test func `wal_keep_segments become wal_keep_size`() {
         var server = LocalServer.sample()
         server.settings.agentControlledParameters["wal_keep_segments"] = 20
