@@ -1,5 +1,5 @@
-// Checks that the control file and the certificates are usable, and that the configuration directory exists or can be
-// created.
+// Checks that the control file and the certificates are usable, that TLS connections verify the server, and that the
+// configuration directory exists or can be created.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -76,5 +76,35 @@ extension Preflight {
                 "certificates", problem.isOutsideValidityPeriod ? .failure : .warning, problem.description,
                 remedy: "Renew the certificate. If the agent is running, load it with \"patronictl reload\" or SIGHUP.")
         } + [named].compactMap(\.self)
+    }
+
+    /// Warns about TLS connections that do not authenticate the server because a setting is missing. These defaults are
+    /// Patroni's, and stricter ones would disconnect existing clusters. An explicit `verify: false` is not reported.
+    static func serverVerificationFindings(_ local: AgentConfiguration) -> [PreflightFinding] {
+        var findings: [PreflightFinding] = []
+        func warn(_ detail: String, remedy: String) {
+            findings.append(PreflightFinding("TLS verification", .warning, detail, remedy: remedy))
+        }
+        let setting = "\"\(local.dcs.sectionName).cacert\""
+        let remedy = "Set \(setting) to the certificate of the CA that signed the server certificates."
+        switch local.dcs {
+        case .etcd(let etcd), .etcd3(let etcd):
+            if etcd.usesTLS, etcd.tls.caFile == nil {
+                warn("the etcd server certificates are not verified, because \(setting) is not set", remedy: remedy)
+            }
+        case .zookeeper(let zooKeeper):
+            if zooKeeper.usesTLS, zooKeeper.tls.verifiesServer, zooKeeper.tls.caFile == nil {
+                warn(
+                    "any certificate that the system trusts is accepted for ZooKeeper, because \(setting) is not set",
+                    remedy: remedy)
+            }
+        case .consul, .embedded, .kubernetes: break
+        }
+        if local.restAPI.tls != nil, !local.apiClient.tls.verifiesServer {
+            warn(
+                "the certificates of the other members are not verified, because \"ctl.certfile\" is not set",
+                remedy: "Set \"ctl.cacert\", \"ctl.certfile\" and \"ctl.keyfile\".")
+        }
+        return findings
     }
 }

@@ -46,6 +46,7 @@ struct Preflight: Sendable {
         let restPort = await restPortFinding()
         findings.append(restPort)
         findings += await offPool { certificateFindings }
+        findings += Self.serverVerificationFindings(localConfiguration)
         findings.append(await offPool { fencerAndWatchdogFinding(search) })
         let (ofDCS, manifest) = await dcs
         findings += ofDCS + (await etcdFindings())
