@@ -135,10 +135,13 @@ struct MaintenanceDaemon {
             statuses = await NodeStatus(certificates).publishAndFetchAll(as: node.name, among: etcdStatus, using: keys)
             departedNodes = (try? await admin.departedNodeNames(etcdURL: keys.etcdURL)) ?? departedNodes
         }
+        let newVersion = await installedVersionIfEtcdBinaryReplaced()
         let health = EtcdHealth(
             clusterStatus: etcdStatus, localAddress: node.address,
             backendQuotaBytes: EtcdSettings(layout: host.layout).backendQuotaBytes,
-            newlyInstalledBinaryVersion: await installedVersionIfEtcdBinaryReplaced(),
+            newlyInstalledBinaryVersion: newVersion,
+            mightReplayV2Requests: await EtcdUpgradePath.mightReplayV2Requests(
+                starting: newVersion, host.layout, host.tools),
             freeDiskBytesByMember: statuses.mapValues(\.etcdFreeDiskBytes))
         report.voters = etcdStatus.voters.map {
             DCSVoter(name: $0.displayName, site: statuses[$0.name]?.site, isHealthy: $0.isHealthy)

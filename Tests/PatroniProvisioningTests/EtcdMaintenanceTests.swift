@@ -72,7 +72,9 @@ import Testing
     @Test func `a reboot does not perform an upgrade that was refused`() async throws {
         let node = try await TestMachine(1)
         func refusal(_ version: String) async -> String {
-            await complaint { try EtcdStartCheckCommand.requireSafeToStart(node.layout, installedVersion: version) }
+            await complaint {
+                try await EtcdStartCheckCommand.requireSafeToStart(node.layout, installedVersion: version)
+            }
         }
         #expect(await refusal("3.6.4").isEmpty, "nothing is recorded before the first start")
         try EtcdUpgradePath(localVersion: "3.5.16", oldestMemberVersion: "3.5.16").save(
@@ -84,6 +86,37 @@ import Testing
         #expect(await refusal("3.6.4").contains("3.5.26"), "the version of an unreachable member is unknown")
         try upgraded.save(in: node.layout, allMembersReported: true)
         #expect(await refusal("3.6.4").isEmpty)
+    }
+
+    @Test func `etcd 3.7 starts only if it does not have to replay the requests of 3.5`() async throws {
+        let node = try await TestMachine(1)
+        let member = node.layout.etcdDataDirectory.appending("member")
+        func write(_ name: String, _ text: String) async throws {
+            let file = member.appending(name)
+            try await ToolRunner().run(["mkdir", "-p", file.parent.string])
+            try AtomicFile.write(file, text)
+        }
+        func writeSnapshot(_ index: Int, clusterVersion: String) async throws {
+            try await write(
+                "snap/0000000000000002-000000000000000\(index).snap",
+                #""version":{"Path":"/0/version","CreatedIndex":3,"Value":"\#(clusterVersion)","Children":null}"#)
+        }
+        func refusal(_ version: String = "3.7.1") async -> String {
+            await complaint {
+                try await EtcdStartCheckCommand.requireSafeToStart(node.layout, installedVersion: version)
+            }
+        }
+        try EtcdUpgradePath(localVersion: "3.6.9", oldestMemberVersion: "3.6.9").save(
+            in: node.layout, allMembersReported: true)
+        try await write("wal/0.wal", "/service/shop/members/pg1")
+        #expect(await refusal().isEmpty, "the cluster was created with 3.6")
+        try await write("wal/0.wal", "PUT /0/members/8e9e05c52164694d/attributes")
+        #expect(await refusal().contains("Raft log of etcd 3.5"))
+        #expect(await refusal("3.6.10").isEmpty)
+        try await writeSnapshot(1, clusterVersion: "3.5.0")
+        #expect(await refusal().contains("Raft log of etcd 3.5"))
+        try await writeSnapshot(2, clusterVersion: "3.6.0")
+        #expect(await refusal().isEmpty)
     }
 
     @Test func `defragmentation waits for free disk space`() {

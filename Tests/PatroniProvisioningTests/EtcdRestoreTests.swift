@@ -88,7 +88,7 @@ import Testing
             nodes[index].stopEtcd()
             let kept = try #require(try await plans[index].replaceData())
             #expect(FileReading.exists(kept.appending("snap/db")))
-            try EtcdStartCheckCommand.requireSafeToStart(nodes[index].layout, installedVersion: nil)
+            try await EtcdStartCheckCommand.requireSafeToStart(nodes[index].layout, installedVersion: nil)
             try nodes[index].startEtcd()
         }
         try await restore(0)
@@ -100,8 +100,8 @@ import Testing
 
         // An interrupted restore keeps etcd from starting, and is repeated.
         try RestoreJournal(isReplacingData: true).write(pg3.layout)
-        #expect(throws: NodeError.self) {
-            try EtcdStartCheckCommand.requireSafeToStart(pg3.layout, installedVersion: nil)
+        await #expect(throws: NodeError.self) {
+            try await EtcdStartCheckCommand.requireSafeToStart(pg3.layout, installedVersion: nil)
         }
         #expect(try !plans[2].isComplete())
         try await restore(2)
@@ -116,9 +116,9 @@ import Testing
         let versions = EtcdUpgradePath(localVersion: "3.4.23", oldestMemberVersion: "3.4.23")
         for node in [pg2, pg3] { try versions.save(in: node.layout, allMembersReported: true) }
         #expect(
-            await complaint { try EtcdStartCheckCommand.requireSafeToStart(pg3.layout, installedVersion: nil) }
+            await complaint { try await EtcdStartCheckCommand.requireSafeToStart(pg3.layout, installedVersion: nil) }
                 .contains("is missing"))
-        try EtcdStartCheckCommand.requireSafeToStart(pg2.layout, installedVersion: nil)
+        try await EtcdStartCheckCommand.requireSafeToStart(pg2.layout, installedVersion: nil)
         withExtendedLifetime(nodes) {}
     }
 

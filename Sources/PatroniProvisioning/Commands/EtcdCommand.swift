@@ -149,11 +149,11 @@ struct EtcdStartCheckCommand: NodeCommand {
         shouldDisplay: false)
 
     func execute() async throws(NodeError) {
-        try Self.requireSafeToStart(
+        try await Self.requireSafeToStart(
             NodeLayout(), installedVersion: await EtcdUpgradePath.installedVersion(ToolRunner()))
     }
 
-    static func requireSafeToStart(_ layout: NodeLayout, installedVersion: String?) throws(NodeError) {
+    static func requireSafeToStart(_ layout: NodeLayout, installedVersion: String?) async throws(NodeError) {
         if try RestoreJournal.read(layout).isReplacingData {
             throw NodeError(
                 "cannot start etcd: a snapshot restore was interrupted\nHINT: Run \"patroni etcd restore\" again.")
@@ -171,10 +171,12 @@ struct EtcdStartCheckCommand: NodeCommand {
                 """)
         }
         // Downgrades are not checked here, because etcd itself determines whether its data allows one.
-        guard let installedVersion, let path = EtcdUpgradePath.readSaved(in: layout),
-            !path.isDowngrade(to: installedVersion),
-            let obstacle = path.blocker(toStarting: installedVersion)
+        guard let installedVersion, var path = EtcdUpgradePath.readSaved(in: layout),
+            !path.isDowngrade(to: installedVersion)
         else { return }
+        path.mightReplayV2Requests = await EtcdUpgradePath.mightReplayV2Requests(
+            starting: installedVersion, layout, ToolRunner())
+        guard let obstacle = path.blocker(toStarting: installedVersion) else { return }
         throw NodeError(
             """
             cannot start etcd \(installedVersion) with data written by etcd \(path.localVersion)

@@ -18,6 +18,8 @@ struct EtcdHealth: Sendable {
     var backendQuotaBytes = EtcdSettings.defaultBackendQuotaBytes
     /// The version of the etcd binary on disk if that binary was replaced after etcd started. Otherwise nil.
     var newlyInstalledBinaryVersion: String?
+    /// See ``EtcdUpgradePath/mightReplayV2Requests``.
+    var mightReplayV2Requests = false
     /// The free disk space of each etcd member in bytes, keyed by member name. Values for other nodes are the latest
     /// that those nodes published in etcd.
     var freeDiskBytesByMember: [String: Int64] = [:]
@@ -43,7 +45,8 @@ struct EtcdHealth: Sendable {
         let oldest = clusterStatus.members.compactMap { $0.status?.version }.min {
             EtcdUpgradePath.isOlder($0, than: $1)
         }
-        return EtcdUpgradePath(localVersion: version, oldestMemberVersion: oldest ?? version)
+        return EtcdUpgradePath(
+            localVersion: version, oldestMemberVersion: oldest ?? version, mightReplayV2Requests: mightReplayV2Requests)
     }
 
     var upgradeBlocker: ClusterProblem? {

@@ -2,6 +2,7 @@
 
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// The environment variables that patroni-etcd.service passes to etcd. systemd interprets quotes, backslashes and line
 /// breaks in the file, so only values that need no escaping are written.
@@ -12,9 +13,20 @@ struct EtcdSettings: Sendable {
 
     /// The backend quota in bytes that the file currently specifies.
     var backendQuotaBytes: Int64 {
-        let lines = ((try? FileReading.text(layout.etcdSettingsFile)) ?? "").split(separator: "\n")
-        let value = lines.last { $0.hasPrefix("ETCD_QUOTA_BACKEND_BYTES=") }.flatMap { Int64($0.filter(\.isNumber)) }
-        return value.flatMap { $0 > 0 ? $0 : nil } ?? Self.defaultBackendQuotaBytes
+        let quota = value(of: "ETCD_QUOTA_BACKEND_BYTES").flatMap { Int64($0.filter(\.isNumber)) }
+        return quota.flatMap { $0 > 0 ? $0 : nil } ?? Self.defaultBackendQuotaBytes
+    }
+
+    var dataDirectory: FilePath { value(of: "ETCD_DATA_DIR").map { FilePath($0) } ?? layout.etcdDataDirectory }
+    var walDirectory: FilePath {
+        value(of: "ETCD_WAL_DIR").map { FilePath($0) } ?? dataDirectory.appending("member/wal")
+    }
+
+    private func value(of name: String) -> String? {
+        let lines = ((try? FileReading.text(layout.etcdSettingsFile)) ?? "").split(whereSeparator: \.isNewline)
+        return lines.last { $0.hasPrefix(name + "=") }.map {
+            $0.dropFirst(name.count + 1).filter { !"\"'".contains($0) }
+        }
     }
 
     /// Whether etcd's data and WAL are in their default location.

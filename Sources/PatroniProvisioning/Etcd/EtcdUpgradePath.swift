@@ -9,6 +9,8 @@ struct EtcdUpgradePath: Sendable, Equatable {
     var localVersion: String
     /// The lowest etcd version that runs on any member.
     var oldestMemberVersion: String
+    /// See ``EtcdRaftLog``. It is observed before each upgrade, and not saved.
+    var mightReplayV2Requests = false
 
     /// Returns the major, minor and patch numbers, or an empty array if `version` cannot be parsed.
     private static func versionComponents(of version: String) -> [Int] {
@@ -35,6 +37,12 @@ struct EtcdUpgradePath: Sendable, Equatable {
         else {
             return "etcd can be upgraded only to the next minor version. Install the same or the next minor version."
         }
+        if mightReplayV2Requests {
+            return """
+                etcd 3.7 cannot read the Raft log of etcd 3.5, which remains until etcd 3.6 has taken a snapshot. \
+                That happens after 10,000 writes, or sooner if ETCD_SNAPSHOT_COUNT is set. Run etcd 3.6 until then.
+                """
+        }
         // etcd 3.6 reads the membership from the v3 backend, in which earlier versions can leave a promoted member
         // marked as a learner (etcd issue 19557) or keep a removed one. Version 3.5.26 repairs both.
         guard target.starts(with: [3, 6]), Self.isOlder(oldestMemberVersion, than: "3.5.26") else { return nil }
@@ -42,6 +50,14 @@ struct EtcdUpgradePath: Sendable, Equatable {
             Before an upgrade to etcd 3.6, all etcd members must run 3.5.26 or later, but one runs \
             \(oldestMemberVersion). Install 3.5.26 or a later 3.5 release on all nodes.
             """
+    }
+
+    /// Returns whether starting `version` on this node's data could fail because of ``EtcdRaftLog``.
+    static func mightReplayV2Requests(starting version: String?, _ layout: NodeLayout, _ tools: ToolRunner) async
+        -> Bool
+    {
+        guard let version, versionComponents(of: version).starts(with: [3, 7]) else { return false }
+        return await EtcdRaftLog(EtcdSettings(layout: layout)).mightContainV2Requests(tools)
     }
 
     static func installedVersion(_ tools: ToolRunner) async -> String? {
@@ -66,7 +82,7 @@ extension EtcdUpgradePath {
     /// Saves the etcd versions in a file. If not all members reported their version, the previously saved oldest
     /// version is kept, because an unresponsive member might still run it.
     func save(in layout: NodeLayout, allMembersReported: Bool) throws(NodeError) {
-        var new = self
+        var new = EtcdUpgradePath(localVersion: localVersion, oldestMemberVersion: oldestMemberVersion)
         let previous = Self.readSaved(in: layout)
         if let previous, !allMembersReported, Self.isOlder(previous.oldestMemberVersion, than: oldestMemberVersion) {
             new.oldestMemberVersion = previous.oldestMemberVersion
