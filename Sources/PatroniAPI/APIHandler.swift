@@ -29,7 +29,7 @@ final class APIHandler: RequestHandler {
     init(
         publishedStatus: StatusHolder, backend: any APIBackend, settings: RestAPISettings, log: Logger,
         time: any TimeSource, backups: (any BackupControl)? = nil, restoreVerifier: (any RestoreVerifying)? = nil,
-        reportCollector: (any MemberReportCollecting)? = nil
+        reportCollector: (any MemberReportCollecting)? = nil, checkDCSSpace: @escaping DCSSpaceCheck = { nil }
     ) {
         self.publishedStatus = publishedStatus
         self.backend = backend
@@ -38,7 +38,7 @@ final class APIHandler: RequestHandler {
         self.log = log
         self.time = time
         liveStatus = LiveStatusCache(publishedStatus, backend, time: time)
-        checks = LocalChecks(publishedStatus, backend, time: time)
+        checks = LocalChecks(publishedStatus, backend, time: time, checkDCSSpace: checkDCSSpace)
         problemMonitor = ProblemMonitor(publishedStatus, liveStatus, checks, backend, backups: backups, time: time)
         dashboard = Dashboard(
             publishedStatus, liveStatus, checks, problemMonitor, backend, time: time, backups: backups)

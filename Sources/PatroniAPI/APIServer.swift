@@ -21,11 +21,12 @@ package final class APIServer: ReconfigurableRESTAPI {
     package init(
         status: StatusHolder, backend: any APIBackend, settings: RestAPISettings, log: Logger,
         time: any TimeSource = SystemClock(), backups: (any BackupControl)? = nil,
-        restoreVerifier: (any RestoreVerifying)? = nil, reportCollector: (any MemberReportCollecting)? = nil
+        restoreVerifier: (any RestoreVerifying)? = nil, reportCollector: (any MemberReportCollecting)? = nil,
+        checkDCSSpace: @escaping DCSSpaceCheck = { nil }
     ) {
         handler = APIHandler(
             publishedStatus: status, backend: backend, settings: settings, log: log, time: time, backups: backups,
-            restoreVerifier: restoreVerifier, reportCollector: reportCollector)
+            restoreVerifier: restoreVerifier, reportCollector: reportCollector, checkDCSSpace: checkDCSSpace)
         server = HTTPServer(handler: handler, log: log, time: time)
         version = status.current.patroniVersion
         self.log = log

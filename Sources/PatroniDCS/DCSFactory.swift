@@ -12,7 +12,7 @@ import PatroniSupport
 extension Etcd3Settings {
     /// Returns the settings with two adjustments. If no CA file is configured, etcd server certificates are not
     /// verified (DCS-084). patronictl uses only the configured servers, because it reads once and exits.
-    fileprivate func withTLSAndEndpointDefaults(isControlClient: Bool = false) -> Etcd3Settings {
+    func withTLSAndEndpointDefaults(isControlClient: Bool = false) -> Etcd3Settings {
         var settings = self
         if isControlClient { settings.usesOnlyConfiguredEndpoints = true }
         if tls.caFile == nil { settings.tls.verifiesServer = false }

@@ -1,4 +1,4 @@
-// The DCS checks of `patroni preflight` that do not involve keys: clock skew and this member's permissions.
+// The DCS checks that do not involve keys: clock skew and this member's permissions.
 
 import Logging
 import PatroniClusterModel
@@ -7,7 +7,7 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 
-/// Diagnostic DCS queries for `patroni preflight`. A running agent never makes them.
+/// Diagnostic DCS queries. The HA loop never makes them.
 package enum DCSProbe {
     package enum ClockComparison: Sendable, Equatable {
         /// The local clock minus the server's clock.

@@ -29,12 +29,12 @@ struct Etcd: Sendable {
     }
 
     /// Kills etcd, and returns a new process with the same data. That process extends all leases.
-    func restart() async throws -> Daemon {
+    func restart(adding options: [String] = []) async throws -> Daemon {
         try await daemon.end()
-        return try Daemon("etcd", command: command, logFile: daemon.logFile)
+        return try Daemon("etcd", command: command + options, logFile: daemon.logFile)
     }
 
-    private func etcdctl(_ arguments: String) async throws -> String {
+    func etcdctl(_ arguments: String) async throws -> String {
         try await Shell.check(
             "ETCDCTL_API=3 etcdctl --endpoints=127.0.0.1:\(port) --dial-timeout=3s --command-timeout=5s \(arguments)")
     }

@@ -7,7 +7,12 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
+/// Returns a problem if the DCS is running out of space.
+package typealias DCSSpaceCheck = @Sendable () async -> ClusterProblem?
+
 struct LocalChecks {
+    /// A DCS fills up over weeks, and the check makes its server render all metrics.
+    private static let periodicDCSSpaceInterval = Duration.seconds(240)
     /// A test write generates WAL that has to be archived, even on an idle cluster.
     private static let periodicWriteInterval = Duration.seconds(60)
 
@@ -16,14 +21,22 @@ struct LocalChecks {
     private let time: any TimeSource
     private let writes: ProbeResultCache<WriteProbeKind, WriteReport?>
     private let certificates: ProbeResultCache<ServerTLSFiles, ClusterProblem?>
+    private let dcsSpace: ProbeResultCache<MemberName, ClusterProblem?>
+    private let checkDCSSpace: DCSSpaceCheck
 
-    init(_ status: StatusHolder, _ backend: any APIBackend, time: any TimeSource) {
+    init(
+        _ status: StatusHolder, _ backend: any APIBackend, time: any TimeSource,
+        checkDCSSpace: @escaping DCSSpaceCheck = { nil }
+    ) {
+        (dcsSpace, self.checkDCSSpace) = (ProbeResultCache(time: time), checkDCSSpace)
         (self.status, self.backend, self.time) = (status, backend, time)
         (writes, certificates) = (ProbeResultCache(time: time), ProbeResultCache(time: time))
     }
 
     func health(_ freshness: Freshness) async -> MemberHealth {
+        async let dcsProblem = dcsSpaceProblem(freshness)
         var health = await backend.checkHealth(freshness)
+        if let problem = await dcsProblem { health.problems.append(problem) }
         guard let files = health.tlsFiles else { return health }
         let name = status.current.name
         let timeout = ClusterProblem.checkFailed(
@@ -35,6 +48,15 @@ struct LocalChecks {
         }
         if let problem = result ?? timeout { health.problems.append(problem) }
         return health
+    }
+
+    /// All members share the DCS, so only the leader checks it.
+    private func dcsSpaceProblem(_ freshness: Freshness) async -> ClusterProblem? {
+        let snapshot = status.current
+        guard snapshot.cluster?.leaderName == snapshot.name else { return nil }
+        let lifetime = freshness == .periodic ? Self.periodicDCSSpaceInterval : freshness.lifetime
+        return await dcsSpace.result(
+            of: snapshot.name, within: .milliseconds(500), lifetime: lifetime, probe: checkDCSSpace) ?? nil
     }
 
     /// Returns the result of a test write, or nil if this member is not a primary. For periodic readers, a successful

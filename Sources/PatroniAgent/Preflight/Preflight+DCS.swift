@@ -63,6 +63,11 @@ extension Preflight {
         {
             findings.append(Self.consulFinding(agentLeavesWhenStopped: leaves))
         }
+        if let storage = await DCSProbe.externalEtcdStorage(localConfiguration, time: time, by: deadline) {
+            findings.append(
+                storage.problem.map { PreflightFinding("etcd quota", .warning, $0.message, remedy: $0.advice) }
+                    ?? .ok("etcd quota", "etcd has used \(storage.summary)"))
+        }
         switch await DCSProbe.compareClocks(localConfiguration, time: time, by: deadline) {
         case .localClockAheadBy(let difference): findings.append(Self.clockSkewFinding(difference))
         case .sameHost, .unknown: break

@@ -93,7 +93,8 @@ struct PatroniProgram: Sendable {
         let server = APIServer(
             status: ports.status, backend: AgentBackend(agent: agent), settings: localConfiguration.restAPI,
             log: Logger(label: "patroni.api"), time: time, backups: backups, restoreVerifier: verifier,
-            reportCollector: MemberReportCollector(agent: agent))
+            reportCollector: MemberReportCollector(agent: agent),
+            checkDCSSpace: { await EtcdStorage.problem(of: await agent.localConfiguration, time: agent.ports.time) })
         do throws(ServerFailure) {
             try await server.apply(localConfiguration.restAPI)
         } catch { throw StartFailure(error.description) }

@@ -56,6 +56,7 @@ package enum ProblemCode: String, Sendable, CaseIterable {
     case serverCertificate = "server-certificate"
     case wraparound
     case dcsWriteFails = "dcs-write-fails"
+    case dcsFilling = "dcs-filling"
     case etcd
     case virtualIP = "virtual-ip"
     case other
@@ -151,6 +152,7 @@ extension ProblemCode {
             Entry(.warning, "PostgreSQL's TLS files are expiring or unusable.", "problems.md#checks")
         case .wraparound: Entry(.warning, "Transaction IDs are running out.", "problems.md#wraparound")
         case .dcsWriteFails: Entry(.warning, "The DCS responds, but rejects writes.", Self.availability)
+        case .dcsFilling: Entry(.warning, "An external etcd is approaching its quota.", "dcs.md#etcd")
         case .etcd: Entry(.warning, "The cluster's etcd or its maintenance has a problem.", "etcd.md")
         case .virtualIP: Entry(.warning, "The virtual IP might not follow the leader.", "virtual-ip.md#troubleshooting")
         case .other: Entry(.warning, "An agent reports something else, which is quoted.", "troubleshooting.md#symptoms")
