@@ -17,6 +17,8 @@ package struct PatronictlConfiguration: Sendable, Equatable {
     package var localMember: Member?
     /// The superuser of a member's configuration, if it has a password.
     package var superuser: Credentials?
+    /// Whether a member's configuration has no way for the superuser to log in on another node.
+    package var isSuperuserLocalOnly: Bool
 
     /// Reads the patronictl settings from `tree`. `insecure` is the `-k` option. Passing false does not override
     /// `ctl.insecure` in the configuration.
@@ -39,6 +41,9 @@ package struct PatronictlConfiguration: Sendable, Equatable {
         {
             superuser = Credentials(username: section["username"]?.string ?? "postgres", password: password.pythonText)
         }
+        isSuperuserLocalOnly =
+            superuser == nil && reader.flag("postgresql.use_unix_socket")
+            && tree.value("postgresql.authentication.superuser.sslcert") == nil
         if let name = reader.nonEmptyText("name"), let listen = reader.address("restapi.listen") {
             var member = Member(name: MemberName(name))
             member.apiURL = RestAPISettings(reader, listen: listen).apiURL

@@ -2,6 +2,7 @@
 
 import PatroniBackup
 import PatroniClusterModel
+import PatroniConfiguration
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
@@ -100,6 +101,8 @@ struct RestoreVerification {
             }
             return member
         }
+        // A test of the whole archive connects to the primary.
+        if !keepsCopy, session.configuration.isSuperuserLocalOnly, let leader = cluster.leaderMember { return leader }
         let members = cluster.membersForVerification
         for member in keepsCopy ? members : []
         where await session.fetchJSON("why", from: member, within: .seconds(3))?["backup"]?["copy"]?.string != nil {
