@@ -49,9 +49,10 @@ final class TestMember: Sendable {
     var isAgentRunning: Bool { agent?.isRunning ?? false }
 
     @discardableResult
-    func start(with more: [String: String] = [:]) throws -> Daemon {
+    func start(with more: [String: String] = [:], as other: Implementation? = nil) throws -> Daemon {
         let environment = environment.merging(more) { $1 }
-        let command = lab.asUser + implementation.agent.split(separator: " ").map(String.init) + [configurationFile]
+        let command =
+            lab.asUser + (other ?? implementation).agent.split(separator: " ").map(String.init) + [configurationFile]
         let daemon = try Daemon("agent of \(name)", command: command, logFile: logFile, environment: environment)
         agents.withLock { $0.append(daemon) }
         return daemon

@@ -32,12 +32,15 @@ package struct MemberBackupCheck: Sendable, Hashable, Codable {
     package var isApplied: Bool
     /// Whether the member has a passphrase. Nil with an operator's own configuration, and from an earlier release.
     package var isEncrypted: Bool?
+    /// The `archive_command` that the agent derives from the `backup` settings. Nil from an earlier release.
+    package var archiveCommand: String?
 
     private enum CodingKeys: String, CodingKey {
         case stanzaIdentity = "stanza_identity"
         case isArchiveModeOn = "archive_mode"
         case isApplied = "applied"
         case isEncrypted = "encrypted"
+        case archiveCommand = "archive_command"
     }
 }
 
@@ -82,7 +85,8 @@ struct StanzaSetup: Sendable {
             stanzaIdentity: identity, isArchiveModeOn: isOn,
             isApplied: member.backup.shared == stanza.settings && usesCommand
                 && (stanza.configuration == nil || member.backup.ownerID == ownerID),
-            isEncrypted: stanza.configuration.map { _ in member.backup.credentials.passphrase != nil })
+            isEncrypted: stanza.configuration.map { _ in member.backup.credentials.passphrase != nil },
+            archiveCommand: member.backup.archiveCommand)
     }
 
     /// Creates the stanza unless it exists, and claims it. This member must be the primary.

@@ -165,7 +165,10 @@ package struct MemberBackupSettings: Sendable, Hashable {
     /// `restore_command` is not set. PostgreSQL runs it several times during a promotion, so an unreachable repository
     /// would delay every failover.
     func addArchiveParameters(to parameters: inout JSONObject) {
-        guard let archiveCommand else { return }
+        if let archiveCommand { Self.addArchiveParameters(for: archiveCommand, to: &parameters) }
+    }
+
+    package static func addArchiveParameters(for archiveCommand: String, to parameters: inout JSONObject) {
         let configured = Set(parameters.keys.map { $0.lowercased() })
         guard configured.isDisjoint(with: ["archive_command", "archive_library"]) else { return }
         for (name, value) in [("archive_mode", "on"), ("archive_command", archiveCommand), ("archive_timeout", "60s")]

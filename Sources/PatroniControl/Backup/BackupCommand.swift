@@ -11,7 +11,9 @@ import PatroniSupport
 struct BackupCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "backup", abstract: "Take, list and set up pgBackRest backups",
-        subcommands: [BackupNowCommand.self, BackupListCommand.self, BackupSetupCommand.self],
+        subcommands: [
+            BackupNowCommand.self, BackupListCommand.self, BackupSetupCommand.self, BackupHandoverCommand.self,
+        ],
         defaultSubcommand: BackupNowCommand.self)
 }
 

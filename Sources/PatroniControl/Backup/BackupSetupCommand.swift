@@ -110,7 +110,7 @@ struct BackupSetupCommand: ControlCommand {
     }
 
     /// A member that is down cannot be checked, but might become the primary later.
-    private static func requireAllMembers(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) {
+    static func requireAllMembers(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) {
         guard let absent = await session.fetchAbsentMemberSlots(of: view.cluster).first else { return }
         throw .failed(
             """
@@ -128,7 +128,7 @@ struct BackupSetupCommand: ControlCommand {
         return try await checkOnce(proposal, on: view, session)
     }
 
-    private static func checkOnce(
+    static func checkOnce(
         _ proposal: StanzaProposal, on view: ClusterView, _ session: ControlSession
     ) async throws(ControlError) -> [MemberName: MemberBackupCheck] {
         let results = await view.cluster.members.queryAll { member in
@@ -206,7 +206,7 @@ struct BackupSetupCommand: ControlCommand {
     }
 
     /// Sets one key of the dynamic configuration, unless it has changed since `view` was read.
-    private static func write(_ value: JSON, at key: String, in view: ClusterView, _ session: ControlSession)
+    static func write(_ value: JSON, at key: String, in view: ClusterView, _ session: ControlSession)
         async throws(ControlError)
     {
         let current = try await session.refresh(view).cluster.configuration
