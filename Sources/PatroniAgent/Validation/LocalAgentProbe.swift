@@ -35,8 +35,9 @@ struct LocalAgentProbe {
     /// Returns whose agent responds at `restapi.listen`, or nil if none does.
     func listener(timeout: Duration) async -> Listener? {
         guard let identity = await fetch("patroni", timeout: timeout)?["patroni"]?.object else { return nil }
+        // Patroni 3.0.2 reports no name.
         let reportedName = identity["name"]?.string
-        return reportedName == name && identity["scope"]?.string == scope
+        return reportedName ?? name == name && identity["scope"]?.string == scope
             ? .thisMember : .otherMember(name: reportedName ?? "?")
     }
 
