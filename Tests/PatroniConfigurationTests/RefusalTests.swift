@@ -77,7 +77,8 @@ import Testing
         "restapi: {authentication: {username: a, password: 123}}", "restapi: {auth: 'a:b:c'}",
         "restapi: {verify_client: optional, allowlist: [10.0.0.1]}", "restapi: {verify_client: none}",
         "bootstrap: {method: x, x: {command: restore}}", "bootstrap: {method: initdb}", "citus: {group: null}",
-        "watchdog: {mode: off}", "watchdog: {mode: required}", "watchdog: {driver: ipmi}", "{consul: {host: h}}",
+        "fencer: {mode: off}", "watchdog: {mode: off}", "watchdog: {mode: required}", "watchdog: {driver: ipmi}",
+        "{consul: {host: h}}",
     ])
     func `what is whole is accepted`(patch: String) throws {
         #expect(try problems(patch) == [])

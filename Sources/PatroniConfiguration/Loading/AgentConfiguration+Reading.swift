@@ -29,7 +29,9 @@ extension AgentConfiguration {
         if citus != nil { bootstrap = BootstrapSettings(applyingCitusDefaultsTo: bootstrap) }
         log = LogSettings(reader)
         flightRecord = FlightRecordSettings(reader, log: log, dataDirectory: postgres.dataDirectory)
-        fencerMode = reader.text("fencer.mode").flatMap { FencerMode(rawValue: $0.lowercased()) } ?? fencerMode
+        fencerMode =
+            reader.value("fencer.mode") == false
+            ? .off : reader.text("fencer.mode").flatMap { FencerMode(rawValue: $0.lowercased()) } ?? fencerMode
         watchdog = WatchdogSettings(reader)
         tags = Tags(reader.mapping("tags"))
         notifications = NotificationSettings(reader)

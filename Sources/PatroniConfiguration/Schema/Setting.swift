@@ -118,7 +118,8 @@ extension Setting {
             }
             return nil
         case .choice(let words):
-            let text = value.pythonText.lowercased()
+            // YAML parses an unquoted `off` as the Boolean false.
+            let text = value == false && words.contains("off") ? "off" : value.pythonText.lowercased()
             return value.isScalar && words.contains { $0.lowercased() == text }
                 ? nil : "expected one of " + words.joined(separator: ", ")
         case .address(let port): return Self.validationError(forAddress: value, defaultPort: port)

@@ -61,7 +61,7 @@ enum ValueCheck: Sendable {
                 value: value)
         case .oneOfWords(let words, let inAnyCase):
             let text = inAnyCase ? value.string?.lowercased() : value.string
-            let isKnown = words.contains { (inAnyCase ? $0.lowercased() : $0) == text }
+            let isKnown = words.contains { (inAnyCase ? $0.lowercased() : $0) == text || $0 == "off" && value == false }
             return Self.failures(if: !isKnown, message: Self.validationFailureMessage("Wrong value"), value: value)
         case .list(let check):
             guard let items = value.array else {
