@@ -88,6 +88,7 @@ struct cfencer_page {
     char local_client[8], wal_sender[16], wal_writer[16], background_writer[24];
     // The types of the other processes that cannot commit, each terminated by a null byte. An empty string ends the list.
     char auxiliary_types[160];
+    char mount_namespace[8], own_mount_namespace[16];
 };
 
 // ---- Code that runs in the fencer ----
@@ -203,15 +204,21 @@ FENCER void set_process_title(struct cfencer_page *page) {
     raw_syscall(SYS_prctl, PR_SET_NAME, (long)page->name, 0, 0, 0);
 }
 
+// Writes "PID/NAME" to `path`, which has 32 bytes.
+FENCER void format_proc_path(char *path, const char *pid, const char *name) {
+    int length = 0;
+    for (; pid[length] >= '0' && pid[length] <= '9' && length < 16; length++) path[length] = pid[length];
+    path[length++] = '/';
+    for (int i = 0; name[i]; i++) path[length++] = name[i];
+    path[length] = 0;
+}
+
 // Returns whether the target of the link /proc/PID/NAME starts with `start`, or equals it if `whole` is set. If `last`
 // is set, only the last path component is compared.
 FENCER int link_target_matches(long proc_fd, const char *pid, const char *name, const char *start, int whole, int last) {
     char path[32], target[4096];
-    int length = 0, from = 0;
-    for (; pid[length] && length < 16; length++) path[length] = pid[length];
-    path[length++] = '/';
-    for (int i = 0; name[i]; i++) path[length++] = name[i];
-    path[length] = 0;
+    int from = 0;
+    format_proc_path(path, pid, name);
     long count = raw_syscall(SYS_readlinkat, proc_fd, (long)path, (long)target, sizeof target - 1, 0);
     if (count <= 0) return 0;
     target[count] = 0;
@@ -226,11 +233,7 @@ FENCER int link_target_matches(long proc_fd, const char *pid, const char *name, 
 // Reads the beginning of /proc/PID/NAME and returns the number of bytes read.
 FENCER long read_proc_file(long proc_fd, const char *pid, const char *name, char *text, long size) {
     char path[32];
-    int length = 0;
-    for (; pid[length] >= '0' && pid[length] <= '9' && length < 16; length++) path[length] = pid[length];
-    path[length++] = '/';
-    for (int i = 0; name[i]; i++) path[length++] = name[i];
-    path[length] = 0;
+    format_proc_path(path, pid, name);
     long file = raw_syscall(SYS_openat, proc_fd, (long)path, O_RDONLY, 0, 0);
     if (file < 0) return 0;
     long count = raw_syscall(SYS_read, file, (long)text, size, 0, 0);
@@ -317,8 +320,21 @@ FENCER long next_process(struct listing *listing, long proc_fd, const char **nam
     }
 }
 
+// In another mount namespace, such as a container's, the same path can denote another directory. The inodes are compared
+// only then, because that can block on failed storage.
 FENCER int runs_in_data_directory(struct cfencer_page *page, long proc_fd, const char *name) {
-    return link_target_matches(proc_fd, name, page->cwd, page->directory, 1, 0);
+    if (!link_target_matches(proc_fd, name, page->cwd, page->directory, 1, 0)) return 0;
+    char own_namespace[32], path[32];
+    long count = raw_syscall(
+        SYS_readlinkat, proc_fd, (long)page->own_mount_namespace, (long)own_namespace, sizeof own_namespace - 1, 0);
+    if (count <= 0) return 1;
+    own_namespace[count] = 0;
+    if (link_target_matches(proc_fd, name, page->mount_namespace, own_namespace, 1, 0)) return 1;
+    struct stat own, other;
+    format_proc_path(path, name, page->cwd);
+    if (raw_syscall(SYS_newfstatat, AT_FDCWD, (long)page->directory, (long)&own, 0, 0) != 0) return 1;
+    if (raw_syscall(SYS_newfstatat, proc_fd, (long)path, (long)&other, 0, 0) != 0) return 1;
+    return own.st_dev == other.st_dev && own.st_ino == other.st_ino;
 }
 
 // Returns whether the process title starts with "postgres: ". Every child of a postmaster has such a title, regardless
@@ -646,6 +662,8 @@ static void initialize_constants(struct cfencer_page *page) {
     strcpy(page->maps, "/proc/self/maps");
     strcpy(page->cwd, "cwd");
     strcpy(page->exe, "exe");
+    strcpy(page->mount_namespace, "ns/mnt");
+    strcpy(page->own_mount_namespace, "self/ns/mnt");
     strcpy(page->program, "postgres");
     strcpy(page->stat, "stat");
     strcpy(page->command, "cmdline");

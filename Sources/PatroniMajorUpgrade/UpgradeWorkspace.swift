@@ -114,7 +114,9 @@ package struct UpgradeWorkspace: Sendable, Hashable {
         }
         return ProcessTable.all().compactMap { entry in
             let isServer = postmasters.contains(entry.pid) || entry.name == name
-            guard postmasters.contains(entry.pid) || wasStartedInWorkspace(entry),
+            guard
+                postmasters.contains(entry.pid)
+                    || wasStartedInWorkspace(entry) && ProcessTable.sharesFiles(at: path, with: entry.pid),
                 !isServer || ProcessTable.entry(entry.parentPID)?.name != entry.name,
                 let process = ProcessHandle(pid: entry.pid)
             else { return nil }

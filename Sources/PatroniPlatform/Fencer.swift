@@ -141,7 +141,9 @@ package final class Fencer: Sendable {
     private static func runningFencers(guarding directory: FilePath) -> [(
         process: ProcessHandle, page: FencerSharedMemory
     )] {
-        ProcessTable.all().filter { $0.name == "patroni-fencer" }.compactMap { entry in
+        ProcessTable.all().filter {
+            $0.name == "patroni-fencer" && ProcessTable.sharesFiles(at: directory, with: $0.pid)
+        }.compactMap { entry in
             guard let process = ProcessHandle(pid: entry.pid), let page = cfencer_find(entry.pid, directory.string)
             else {
                 return nil

@@ -63,6 +63,18 @@ package enum ProcessTable {
         FileReading.rawLinkTarget(at: "/proc/\(pid)/cwd").map { FilePath($0) }
     }
 
+    /// Returns whether `path` denotes the same files for that process as for this one. In another mount namespace, such as a
+    /// container's, it might not. Only then does this call access the file system, which can block.
+    package static func sharesFiles(at path: FilePath, with pid: Int32) -> Bool {
+        guard let namespace = FileReading.rawLinkTarget(at: "/proc/\(pid)/ns/mnt"),
+            namespace != FileReading.rawLinkTarget(at: "/proc/self/ns/mnt")
+        else { return true }
+        // A directory that does not exist yet is on the file system of its nearest ancestor.
+        let ancestors = sequence(first: path) { $0.components.isEmpty ? nil : $0.removingLastComponent() }
+        guard let existing = ancestors.lazy.compactMap(FileReading.realPath).first else { return true }
+        return FileReading.areSameFile(existing, FilePath("/proc/\(pid)/root").appending(existing.components))
+    }
+
     /// Returns the path of the executable, or nil if the process has exited or belongs to another user.
     package static func executable(of pid: Int32) -> FilePath? {
         guard let path = FileReading.rawLinkTarget(at: "/proc/\(pid)/exe") else { return nil }

@@ -61,6 +61,38 @@ import Testing
         }
     }
 
+    @Test func `a server with the same path in another mount namespace is killed only if the directory is the same`()
+        async throws
+    {
+        let (mine, other) = (try TemporaryDirectory(), try TemporaryDirectory())
+        let path = try #require(FileReading.realPath(FilePath(mine.path)))
+        let (unshare, sleep) = (
+            try #require(SystemInfo.findExecutable("unshare")), try #require(SystemInfo.findExecutable("sleep"))
+        )
+        func start(mounting source: TemporaryDirectory) async throws -> ProcessHandle {
+            #expect(symlinkOrCopy(sleep.string, "\(source.path)/postgres"))
+            let script = "mount --bind '\(source.path)' '\(path)' && cd '\(path)' && exec ./postgres 600"
+            let process = try DetachedProcess.start(
+                unshare, ["--map-root-user", "--mount", "sh", "-c", script], environment: ["PATH": "/usr/bin:/bin"])
+            try await waitUntil(process, isNamed: "postgres")
+            return process
+        }
+        let (server, bystander) = (try await start(mounting: mine), try await start(mounting: other))
+        defer { _ = try? bystander.send(SIGKILL) }
+        for file in [path, path.appending("missing/directory")] {
+            #expect(ProcessTable.sharesFiles(at: file, with: server.pid))
+            #expect(!ProcessTable.sharesFiles(at: file, with: bystander.pid))
+        }
+
+        let (fencer, _) = try Fencer.start(guarding: path)
+        defer { fencer.terminate() }
+        fencer.setDeadline(time.now + .milliseconds(50))
+        try await eventually("the kill is recorded", every: .milliseconds(5)) { fencer.lastKill != nil }
+        #expect(await server.waitForExit(by: time.now + .seconds(30)))
+        #expect(fencer.lastKill?.killedProcessCount == 1)
+        #expect(!bystander.hasExited)
+    }
+
     @Test func `without a deadline nothing happens, and a nearer one counts at once`() async throws {
         let directory = try TemporaryDirectory()
         let process = try server(in: directory)

@@ -74,6 +74,23 @@ import Testing
         }
     }
 
+    @Test func `a server with the same path in another mount namespace is not an orphan`() async throws {
+        try await withServer { server in
+            let unshare = try #require(SystemInfo.findExecutable("unshare"))
+            let script =
+                "mount -t tmpfs none '\(server.data)' && cd '\(server.data)' && exec -a 'postgres: other' sleep 600"
+            let other = try DetachedProcess.start(
+                unshare, ["--mount"] + (geteuid() == 0 ? [] : ["--map-root-user"]) + ["bash", "-c", script],
+                environment: ["PATH": "/usr/bin:/bin"])
+            defer { _ = try? other.send(SIGKILL) }
+            try await eventually("the process has its title") { PIDStatus.hasPostmasterChildTitle(other.pid) }
+            #expect(
+                await Postmaster.terminateOrphans(
+                    dataDirectory: FilePath(server.data), binaries: server.programs, by: soon()))
+            #expect(!other.hasExited)
+        }
+    }
+
     @Test func `a stranger that has got the pid is no server, and one that works there keeps PostgreSQL's own lock`()
         async throws
     {

@@ -86,7 +86,10 @@ package struct RecoveryServer: Sendable {
     /// The getter blocks. A process has no command line while it executes another program, so the check is repeated.
     private var hasProcess: Bool {
         (0..<3).contains { _ in
-            ProcessTable.all().contains { ProcessTable.commandLine(of: $0.pid).contains(workspace.serverMarker) }
+            ProcessTable.all().contains {
+                ProcessTable.commandLine(of: $0.pid).contains(workspace.serverMarker)
+                    && ProcessTable.sharesFiles(at: workspace.path, with: $0.pid)
+            }
         }
     }
 

@@ -87,7 +87,10 @@ package struct RecoveryWorkspace: Sendable {
         for signal in [SIGQUIT, SIGKILL, SIGKILL, SIGKILL] {
             let found = await offPool { () -> [ProcessEntry] in
                 let all = ProcessTable.all()
-                let marked = all.filter { ProcessTable.commandLine(of: $0.pid).contains(where: markers.contains) }
+                let marked = all.filter {
+                    ProcessTable.commandLine(of: $0.pid).contains(where: markers.contains)
+                        && ProcessTable.sharesFiles(at: path, with: $0.pid)
+                }
                 // A program that the recovery starts has a session of its own, which includes its children.
                 let sessions = Set(marked.map(\.pid))
                 return all.filter { sessions.contains($0.pid) || sessions.contains($0.sessionID) }

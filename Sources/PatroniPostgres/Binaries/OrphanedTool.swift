@@ -32,7 +32,9 @@ struct OrphanedTool: Sendable, Hashable, CustomStringConvertible {
                 let words = ProcessTable.commandLine(of: process.pid)
                 guard let program = words.first, let name = names.first(where: { "/\(program)".hasSuffix("/\($0)") })
                 else { continue }
-                guard ProcessTable.commandLine(words, containsAnyOf: [dataDirectory.string]) else { continue }
+                guard ProcessTable.commandLine(words, containsAnyOf: [dataDirectory.string]),
+                    ProcessTable.sharesFiles(at: dataDirectory, with: process.pid)
+                else { continue }
                 if !isOrphanedWALStreamer(process) { return OrphanedTool(name: name, pid: process.pid) }
                 kill(process.pid, SIGKILL)
             }

@@ -35,8 +35,10 @@ enum IncompleteDataDirectory {
         let paths = [data.string, (FileReading.realPath(data) ?? data).string]
         return ProcessTable.all().contains { process in
             guard process.pid != SystemInfo.processID else { return false }
-            return ProcessTable.commandLine(ProcessTable.commandLine(of: process.pid), containsAnyOf: paths)
+            let usesPath =
+                ProcessTable.commandLine(ProcessTable.commandLine(of: process.pid), containsAnyOf: paths)
                 || ProcessTable.isWriting(process.pid, below: paths)
+            return usesPath && ProcessTable.sharesFiles(at: data, with: process.pid)
         }
     }
 

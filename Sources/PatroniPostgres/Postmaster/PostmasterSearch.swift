@@ -59,8 +59,8 @@ package enum PIDStatus: Sendable, Hashable {
     case reusedByUnrelatedProcess(isElsewhere: Bool)
     case inconclusive(String)
 
-    /// Searches the process table for a postmaster without reading postmaster.pid. This call blocks, but never on the
-    /// data volume.
+    /// Searches the process table for a postmaster without reading postmaster.pid. This call blocks, but on the data
+    /// volume only if that postmaster is in another mount namespace.
     static func searchProcessTable(_ dataDirectory: FilePath) -> PIDStatus {
         var hidden: Int32?
         let parents = Set(ProcessTable.all().filter { hasPostmasterChildTitle($0.pid) }.map(\.parentPID))
@@ -69,7 +69,8 @@ package enum PIDStatus: Sendable, Hashable {
             let words = ProcessTable.commandLine(of: pid)
             let workingDirectory = ProcessTable.workingDirectory(of: pid)
             if workingDirectory == dataDirectory || dataDirectoryArgument(words) == dataDirectory.string {
-                return .postmaster(pid)
+                if ProcessTable.sharesFiles(at: dataDirectory, with: pid) { return .postmaster(pid) }
+                continue
             }
             // A postmaster that has exited since the scan has no command line, but can be signalled until it is reaped.
             if words.isEmpty { continue }
@@ -122,7 +123,9 @@ extension PostmasterFile {
         guard let workingDirectory = ProcessTable.workingDirectory(of: pid) else {
             return statusOfHiddenProcess(entry, dataDirectory)
         }
-        guard workingDirectory == dataDirectory || FileReading.areSameFile(FilePath("/proc/\(pid)/cwd"), dataDirectory)
+        guard
+            workingDirectory == dataDirectory && ProcessTable.sharesFiles(at: dataDirectory, with: pid)
+                || FileReading.areSameFile(FilePath("/proc/\(pid)/cwd"), dataDirectory)
         else {
             return .reusedByUnrelatedProcess(isElsewhere: true)
         }

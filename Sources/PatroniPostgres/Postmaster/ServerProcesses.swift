@@ -227,6 +227,7 @@ extension Postmaster {
             return workingDirectory == directory
                 && (PIDStatus.hasPostmasterChildTitle(entry.pid)
                     || PIDStatus.hasServerExecutable(entry.pid, programName))
+                && ProcessTable.sharesFiles(at: directory, with: entry.pid)
         }.compactMap { ProcessHandle(pid: $0.pid) }
     }
 

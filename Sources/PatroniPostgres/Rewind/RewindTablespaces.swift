@@ -70,6 +70,7 @@ package struct RewindTablespaces: Sendable {
             ProcessTable.all().filter { entry in
                 let words = ProcessTable.commandLine(of: entry.pid)
                 return words.first?.hasSuffix(programName) == true && words.contains(dataDirectory.string)
+                    && ProcessTable.sharesFiles(at: dataDirectory, with: entry.pid)
             }.compactMap { ProcessHandle(pid: $0.pid) }
         }
         for process in orphans {
