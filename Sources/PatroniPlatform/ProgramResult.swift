@@ -28,6 +28,8 @@ package struct ProgramResult: Sendable, Hashable {
     /// The standard output, which is empty unless it was captured. Long output is truncated at the end.
     package var output: String
     package var errorOutput: String
+    /// False if the streams were still open, or not fully read, a few seconds after the exit.
+    package var isOutputComplete = true
 
     package init(termination: Termination, output: String, errorOutput: String) {
         (self.termination, self.output, self.errorOutput) = (termination, output, errorOutput)

@@ -64,9 +64,12 @@ package struct ProgramRun: Sendable {
             // Wait at most 5 seconds for the remaining output, because processes that were deliberately left running
             // can keep the pipes open indefinitely.
             let drainDeadline = min(deadline, SystemClock().now + .seconds(5))
-            if await withDeadline(drainDeadline, { await reading.value }) == nil { pipes.cancel() }
+            let isDrained = await withDeadline(drainDeadline, { await reading.value }) != nil
+            if !isDrained { pipes.cancel() }
             let texts = await reading.value
-            return ProgramResult(termination: ending, output: texts.output, errorOutput: texts.errors)
+            var result = ProgramResult(termination: ending, output: texts.output, errorOutput: texts.errors)
+            result.isOutputComplete = isDrained
+            return result
         }
         let isCancelled = Task.isCancelled
         // A separate task keeps the caller's cancellation from interrupting the cleanup.

@@ -187,6 +187,23 @@ import Testing
         #expect([6, 7].map { record.isDue(every: 7, at: Self.time(day: 7, hour: $0)) } == [false, true])
     }
 
+    @Test func `a set of segments has the same members in any order of insertion`() {
+        let segments = [1, 2].flatMap { timeline in
+            [0, 1, 2, 4, 254, 255, 256, 257, 600].map { Self.segment(timeline, $0) }
+        }
+        for order in [
+            segments, segments.reversed(),
+            segments.sorted { "\($0)".reversed().lexicographicallyPrecedes("\($1)".reversed()) },
+        ] {
+            var set = WALSegmentSet()
+            for segment in order + order { set.insert(segment) }
+            #expect(Array(set) == segments.reversed())
+            #expect(set.highest == segments.last)
+            #expect(segments.allSatisfy(set.contains))
+            #expect(![3, 5, 253, 258, 601].contains { set.contains(Self.segment(1, $0)) })
+        }
+    }
+
     @Test func `ranges follow the timeline and end at a missing segment`() throws {
         var info = try StanzaInfo([])
         info.databases = [StanzaInfo.Database(id: 1, systemIdentifier: "7", majorVersion: 15)]
@@ -196,7 +213,8 @@ import Testing
         ]
         let files = [2, 3, 4, 5, 7, 8, 9, 10, 11].map { Self.segment(1, $0) } + [10, 11].map { Self.segment(2, $0) }
         let names = files.map { "0/\($0)-abc.zst" } + ["0/\(Self.segment(1, 6)).partial-abc.zst"]
-        let archive = ArchivedWAL(listing: .object(JSONObject(names.map { ($0, ["type": "file"]) })))
+        var archive = ArchivedWAL()
+        for name in names { archive.add(name) }
         let catalog = BackupCatalog(info, archive: archive, lineage: Self.lineage)
         #expect(catalog.entries.map(\.status) == [.ok, .ok, .missingWAL, .ok, .abandonedTimeline])
         #expect(catalog.ranges.map(\.lastSegment) == [Self.segment(1, 5), Self.segment(2, 11)])

@@ -35,7 +35,7 @@ struct ArchiveRepair: Sendable {
         var outcome = Outcome()
         for number in min(first.map(lineage.number) ?? .max, primary.currentSegment)..<primary.currentSegment {
             let segment = lineage.segment(number)
-            if archive.segments[segment] != nil || queue.contains("\(segment).ready") { continue }
+            if archive.segments.contains(segment) || queue.contains("\(segment).ready") { continue }
             if try await push(segment) {
                 outcome.archivedFiles.append(segment.description)
             } else {

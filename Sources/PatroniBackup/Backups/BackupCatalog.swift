@@ -34,7 +34,7 @@ package struct BackupCatalog: Sendable, Hashable {
     package private(set) var ranges: [Range] = []
 
     init(_ info: StanzaInfo, archive: ArchivedWAL, lineage: WALLineage, tests: RestoreTestRecord? = nil) {
-        let newest = archive.segments.keys.filter(lineage.contains).map(lineage.number).max() ?? 0
+        let newest = archive.segments.first(where: lineage.contains).map(lineage.number) ?? 0
         for backup in info.backups {
             let status: Status =
                 if backup.databaseID != info.currentDatabase?.id {
@@ -52,6 +52,13 @@ package struct BackupCatalog: Sendable, Hashable {
         }
     }
 
+    /// Extends each range, which initially ends at its start, to the time at which its last segment was archived.
+    mutating func extendRanges(to archiveTimes: [WALSegmentName: WallTime]) {
+        for (index, range) in ranges.enumerated() {
+            ranges[index].end = max(range.start, archiveTimes[range.lastSegment] ?? range.start)
+        }
+    }
+
     /// Returns false if the archive lacks WAL that makes the backup consistent.
     private mutating func addRange(
         from backup: StanzaInfo.Backup, _ archive: ArchivedWAL, _ lineage: WALLineage, newestSegment: UInt64
@@ -65,7 +72,7 @@ package struct BackupCatalog: Sendable, Hashable {
         let (start, next) = (backup.stopTime + .seconds(1), lineage.number(of: last) + 1)
         ranges.append(
             Range(
-                start: start, end: max(start, archive.segments[last] ?? start), lastSegment: last,
+                start: start, end: start, lastSegment: last,
                 missingSegment: next < newestSegment ? lineage.segment(next) : nil))
         return true
     }

@@ -149,16 +149,25 @@ struct MemberStanza: Sendable {
         let database = try currentDatabase(in: info)
         let archive = try await pgBackRest.archivedWAL(of: database)
         let tests = try? await restoreTestRecord(in: database)
+        let lineage = try await currentLineage(of: database, archive, in: pgBackRest)
+        var catalog = BackupCatalog(info, archive: archive, lineage: lineage, tests: tests)
+        catalog.extendRanges(
+            to: try await pgBackRest.archiveTimes(near: catalog.ranges.map(\.lastSegment), in: database))
+        return catalog
+    }
+
+    private func currentLineage(of database: StanzaInfo.Database, _ archive: ArchivedWAL, in pgBackRest: PgBackRest)
+        async throws(BackupError) -> WALLineage
+    {
         if let primary = try? await PrimaryState(of: postgres), primary.systemIdentifier == database.systemIdentifier {
-            return BackupCatalog(info, archive: archive, lineage: primary.lineage, tests: tests)
+            return primary.lineage
         }
-        let timeline = archive.segments.keys.map(\.timeline).max() ?? Timeline(1)
+        let timeline = archive.segments.highest?.timeline ?? Timeline(1)
         let history =
             archive.historyFiles.contains(timeline) ? try await pgBackRest.history(of: timeline, in: database) : nil
         let size = await offPool { try? WALDirectory(walDirectory, timelines: []).segmentSize }
-        let lineage = WALLineage(
+        return WALLineage(
             timeline: timeline, history: history ?? TimelineHistory(rows: []), segmentSize: size ?? 16 << 20)
-        return BackupCatalog(info, archive: archive, lineage: lineage, tests: tests)
     }
 }
 

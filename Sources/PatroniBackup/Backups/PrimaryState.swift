@@ -78,8 +78,8 @@ struct PrimaryState: Sendable {
         else { return false }
         let end = upgrade.switchpoint.rawValue / lineage.segmentSize
         // Shutdowns during the upgrade can add a few segments to the old timeline.
-        let last = archive.segments.keys.filter { $0.timeline == upgrade.timeline }.map(lineage.number).max()
-        return last.map { $0 <= end + 2 } ?? archive.segments.keys.contains(where: lineage.contains)
+        let last = archive.segments.first { $0.timeline == upgrade.timeline }.map(lineage.number)
+        return last.map { $0 <= end + 2 } ?? archive.segments.contains(where: lineage.contains)
     }
 }
 

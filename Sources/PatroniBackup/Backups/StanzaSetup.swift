@@ -132,12 +132,9 @@ struct StanzaSetup: Sendable {
         if !takesOver, owner.map({ $0.id != ownerID }) ?? !archive.segments.isEmpty {
             throw .stanzaHasOtherOwner(proposed.stanza, owner: owner?.cluster)
         }
-        let newest = archive.segments.keys.max {
-            ($0.timeline, lineage.number(of: $0)) < ($1.timeline, lineage.number(of: $1))
-        }
         // The primary can have completed more segments since it was queried.
         let end = try await PrimaryState(of: member.postgres).currentSegment
-        guard !isUpgraded, let newest,
+        guard !isUpgraded, let newest = archive.segments.highest,
             newest.timeline > lineage.timeline
                 || newest.timeline == lineage.timeline && lineage.number(of: newest) >= end
         else { return }

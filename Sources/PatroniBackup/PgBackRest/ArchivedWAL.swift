@@ -4,47 +4,29 @@ import PatroniClusterModel
 import PatroniPostgres
 import PatroniSupport
 
-/// The name of a WAL segment file.
-package struct WALSegmentName: Sendable, Hashable, CustomStringConvertible {
-    package let timeline: Timeline
-    private let high: UInt32
-    private let low: UInt32
+/// The files in one database's WAL archive.
+package struct ArchivedWAL: Sendable {
+    /// The complete segments.
+    package private(set) var segments = WALSegmentSet()
+    /// The timelines that have a history file.
+    package private(set) var historyFiles: Set<Timeline> = []
 
-    package init?(_ name: some StringProtocol) {
-        guard name.utf8.count == 24, let timeline = UInt32(name.prefix(8), radix: 16),
-            let high = UInt32(name.dropFirst(8).prefix(8), radix: 16), let low = UInt32(name.suffix(8), radix: 16)
-        else { return nil }
-        (self.timeline, self.high, self.low) = (Timeline(timeline), high, low)
+    /// Adds an entry of `pgbackrest repo-ls`.
+    mutating func add(_ path: String) {
+        let name = path.split(separator: "/").last ?? ""
+        if name.hasSuffix(".history"), let number = UInt32(name.prefix(8), radix: 16) {
+            historyFiles.insert(Timeline(number))
+        } else if let segment = WALSegmentName(archivedAs: name) {
+            segments.insert(segment)
+        }
     }
-
-    package init(_ timeline: Timeline, number: UInt64, segmentSize: UInt64) {
-        let (high, low) = number.quotientAndRemainder(dividingBy: (1 << 32) / segmentSize)
-        (self.timeline, self.high, self.low) = (timeline, UInt32(clamping: high), UInt32(low))
-    }
-
-    /// Returns the segment's position in the WAL, counted in segments.
-    package func number(segmentSize: UInt64) -> UInt64 { UInt64(high) * ((1 << 32) / segmentSize) + UInt64(low) }
-
-    package var description: String { [timeline.rawValue, high, low].map(\.walFileNameComponent).joined() }
 }
 
-/// The files in one database's WAL archive.
-package struct ArchivedWAL: Sendable, Hashable {
-    /// The complete segments, each with the time at which it was archived.
-    package var segments: [WALSegmentName: WallTime] = [:]
-    /// The timelines that have a history file.
-    package var historyFiles: Set<Timeline> = []
-
-    /// Parses the output of `pgbackrest repo-ls --recurse --output=json`.
-    init(listing: JSON) {
-        for (path, entry) in listing.object?.pairs ?? [] where entry["type"] == "file" {
-            let name = path.split(separator: "/").last ?? ""
-            if name.hasSuffix(".history"), let number = UInt32(name.prefix(8), radix: 16) {
-                historyFiles.insert(Timeline(number))
-            } else if !name.hasSuffix(".tmp"), let segment = WALSegmentName(name.prefix { $0 != "-" }) {
-                segments[segment] = WallTime(secondsSince1970: entry["time"]?.int ?? 0)
-            }
-        }
+extension WALSegmentName {
+    /// Returns nil unless the file is a complete segment, whose name pgBackRest follows with a checksum.
+    init?(archivedAs fileName: some StringProtocol) {
+        guard !fileName.hasSuffix(".tmp") else { return nil }
+        self.init(fileName.prefix { $0 != "-" })
     }
 }
 
@@ -81,7 +63,7 @@ package struct WALLineage: Sendable, Hashable {
     /// is missing.
     package func lastConsecutiveSegment(from first: WALSegmentName, in archive: ArchivedWAL) -> WALSegmentName? {
         var next = number(of: first)
-        while archive.segments[segment(next)] != nil { next += 1 }
+        while archive.segments.contains(segment(next)) { next += 1 }
         return next == number(of: first) ? nil : segment(next - 1)
     }
 }

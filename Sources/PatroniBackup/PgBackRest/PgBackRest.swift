@@ -5,6 +5,7 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniPostgres
 import PatroniSupport
+import Synchronization
 import SystemPackage
 
 package struct PgBackRest: Sendable, Hashable {
@@ -54,24 +55,34 @@ package struct PgBackRest: Sendable, Hashable {
         _ command: String, _ arguments: [String] = [], input: String? = nil,
         by deadline: Moment = SystemClock().now + queryTimeout, onProgress: (@Sendable (Int) -> Void)? = nil
     ) async throws(BackupError) -> String {
-        let logging = ["--log-level-console=\(onProgress == nil ? "off" : "detail")", "--log-level-stderr=warn"]
+        guard let onProgress else { return try await result(of: command, arguments, input: input, by: deadline).output }
+        return try await result(of: command, arguments, input: input, logsProgress: true, by: deadline) { line in
+            if let percentage = Self.percentage(inLogLine: line) { onProgress(percentage) }
+        }.output
+    }
+
+    /// If `onLine` receives the output, the result contains only its beginning.
+    private func result(
+        of command: String, _ arguments: [String], input: String? = nil, logsProgress: Bool = false,
+        by deadline: Moment,
+        onLine: (@Sendable (String) -> Void)? = nil
+    ) async throws(BackupError) -> ProgramResult {
+        let logging = ["--log-level-console=\(logsProgress ? "detail" : "off")", "--log-level-stderr=warn"]
         let readsOneRepository = ["info", "repo-ls", "repo-get", "restore"].contains(command)
         let repository = readsOneRepository ? repositoryKey.map { ["--repo=\($0)"] } ?? [] : []
         var program = ProgramRun(
             launcher + commandLine + logging + repository + [command] + arguments, environment: environment,
             input: input,
-            output: .captured(limit: onProgress == nil ? 1 << 29 : 1 << 20))
-        if onProgress != nil { program.stallTimeout = Self.stallTimeout }
+            output: .captured(limit: onLine == nil ? 1 << 29 : 1 << 20))
+        if logsProgress { program.stallTimeout = Self.stallTimeout }
         let result: ProgramResult
         do throws(ProgramError) {
-            result = try await program.result(by: deadline) { line in
-                if let onProgress, let percentage = Self.percentage(inLogLine: line) { onProgress(percentage) }
-            }
+            result = try await program.result(by: deadline, onOutput: onLine)
         } catch {
             guard case .notStarted = error else { throw BackupError("\(error)") }
             throw BackupError("\(error)", hint: "Install the package pgbackrest.")
         }
-        if result.isSuccess { return result.output }
+        if result.isSuccess { return result }
         throw BackupError(
             "pgbackrest \(command) failed: \(Self.reason(for: result))", exitStatus: result.termination.status)
     }
@@ -126,19 +137,35 @@ package struct PgBackRest: Sendable, Hashable {
         return copy
     }
 
-    /// Lists the archive of one of the stanza's databases.
+    /// Lists the archive of one of the stanza's databases. The listing is not kept, because it can have millions of lines.
     package func archivedWAL(of database: StanzaInfo.Database) async throws(BackupError) -> ArchivedWAL {
-        let arguments = ["--recurse", archivePath(of: database)]
-        return ArchivedWAL(listing: try await json(from: "repo-ls", arguments, within: Self.listingTimeout))
+        let archive = Mutex(ArchivedWAL())
+        let result = try await result(
+            of: "repo-ls", ["--output=text", "--sort=asc", "--recurse", archivePath(of: database)],
+            by: SystemClock().now + Self.listingTimeout
+        ) { path in archive.withLock { $0.add(path) } }
+        guard result.isOutputComplete else { throw BackupError("could not read all output of pgbackrest repo-ls") }
+        return archive.withLock { $0 }
     }
 
-    /// Returns whether all `segments` are in the archive. It lists only their directories.
-    func hasArchived(_ segments: [WALSegmentName], in database: StanzaInfo.Database) async throws(BackupError) -> Bool {
-        for (directory, expected) in Dictionary(grouping: segments, by: { $0.description.prefix(16) }) {
+    /// Lists only the directories of `segments`, and returns when each segment in them was archived.
+    func archiveTimes(near segments: [WALSegmentName], in database: StanzaInfo.Database) async throws(BackupError)
+        -> [WALSegmentName: WallTime]
+    {
+        var times: [WALSegmentName: WallTime] = [:]
+        for directory in Set(segments.map { $0.description.prefix(16) }) {
             let listing = try await json(from: "repo-ls", ["\(archivePath(of: database))/\(directory)"])
-            if !Set(ArchivedWAL(listing: listing).segments.keys).isSuperset(of: expected) { return false }
+            for (name, entry) in listing.object?.pairs ?? [] {
+                guard let segment = WALSegmentName(archivedAs: name) else { continue }
+                times[segment] = WallTime(secondsSince1970: entry["time"]?.int ?? 0)
+            }
         }
-        return true
+        return times
+    }
+
+    func hasArchived(_ segments: [WALSegmentName], in database: StanzaInfo.Database) async throws(BackupError) -> Bool {
+        let times = try await archiveTimes(near: segments, in: database)
+        return segments.allSatisfy { times[$0] != nil }
     }
 
     /// Reads a timeline's history file from the archive. Timeline 1 has no ancestors and no file.
@@ -157,10 +184,10 @@ package struct PgBackRest: Sendable, Hashable {
 
     func archivePath(of database: StanzaInfo.Database) -> String { "archive/\(stanza)/\(database.archiveID)" }
 
-    private func json(from command: String, _ arguments: [String], within limit: Duration = queryTimeout)
+    private func json(from command: String, _ arguments: [String])
         async throws(BackupError) -> JSON
     {
-        let output = try await run(command, ["--output=json"] + arguments, by: SystemClock().now + limit)
+        let output = try await run(command, ["--output=json"] + arguments)
         guard let json = await offPool({ try? JSON.parse(output) }) else {
             throw BackupError("could not parse the output of pgbackrest \(command)")
         }

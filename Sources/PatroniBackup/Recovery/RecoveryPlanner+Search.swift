@@ -9,14 +9,14 @@ extension RecoveryPlanner {
     mutating func findRestorePoint(_ name: String, along only: WALLineage?) async throws(BackupError) -> (
         timeline: Timeline, lsn: LSN, time: WallTime
     ) {
-        let segments = archive.segments.keys.filter { only?.contains($0) ?? (tree.history(of: $0.timeline) != nil) }
         var newest: (lineage: WALLineage, lsn: LSN, time: WallTime)?
-        for segment in segments.sorted(by: { $0.description > $1.description }) {
-            // The margin allows for the clock of the repository.
-            if let newest, let archived = archive.segments[segment],
-                newest.lineage.contains(segment) || archived + .seconds(3600) < newest.time
-            {
-                continue
+        for segment in archive.segments where only?.contains(segment) ?? (tree.history(of: segment.timeline) != nil) {
+            if let newest {
+                if newest.lineage.contains(segment) { continue }
+                // The margin allows for the clock of the repository.
+                if let archived = try await archiveTime(of: segment), archived + .seconds(3600) < newest.time {
+                    continue
+                }
             }
             let lineage = if let only { only } else { try lineage(of: segment.timeline) }
             for event in try await events(in: segment, along: lineage) {
@@ -32,7 +32,7 @@ extension RecoveryPlanner {
 
     /// Returns the newest commit of this transaction or subtransaction. Each branch assigns the same IDs again.
     mutating func findCommit(of id: UInt64, along lineage: WALLineage) async throws(BackupError) -> WALEvent {
-        for segment in archive.segments.keys.filter(lineage.contains).sorted(by: { $0.description > $1.description }) {
+        for segment in archive.segments where lineage.contains(segment) {
             for event in try await events(in: segment, along: lineage).reversed() {
                 if case .transactionEnd(_, let committed) = event.kind,
                     committed.contains(UInt32(truncatingIfNeeded: id))
@@ -54,7 +54,7 @@ extension RecoveryPlanner {
     {
         guard let lineage = try? lineage(of: fork.timeline) else { return false }
         var number = fork.switchpoint.rawValue / segmentSize
-        while archive.segments[lineage.segment(number)] != nil {
+        while archive.segments.contains(lineage.segment(number)) {
             for event in try await events(in: lineage.segment(number), along: lineage)
             where event.lsn >= fork.switchpoint {
                 if case .transactionEnd(let end, let committed) = event.kind, !committed.isEmpty { return end <= time }
@@ -104,6 +104,6 @@ extension RecoveryPlanner {
         -> [WALEvent]
     {
         let next = lineage.segment(lineage.number(of: segment) + 1)
-        return try await scanner.events(in: segment, next: archive.segments[next] == nil ? nil : next)
+        return try await scanner.events(in: segment, next: archive.segments.contains(next) ? next : nil)
     }
 }

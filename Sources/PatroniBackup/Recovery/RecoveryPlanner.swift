@@ -13,6 +13,10 @@ struct RecoveryPlanner {
     let tree: TimelineTree
     let segmentSize: UInt64
     var scanner: ArchiveScanner
+    private let repository: PgBackRest
+    private let database: StanzaInfo.Database
+    /// The result of the last listing by ``archiveTime(of:)``.
+    private var archiveTimes: [WALSegmentName: WallTime] = [:]
 
     private static let listHint = "Run \"patronictl backup list\" to see the recoverable time range."
 
@@ -24,7 +28,7 @@ struct RecoveryPlanner {
         let archive = try await repository.archivedWAL(of: database)
         var histories: [Timeline: TimelineHistory] = [:]
         var ancestors: [Timeline: TimelineHistory] = [Timeline(1): TimelineHistory(rows: [])]
-        for timeline in Set(archive.segments.keys.map(\.timeline)).sorted(by: >)
+        for timeline in archive.segments.timelines.sorted(by: >)
         where timeline <= newestTimeline ?? timeline {
             var history = ancestors[timeline]
             if history == nil, archive.historyFiles.contains(timeline) {
@@ -37,10 +41,11 @@ struct RecoveryPlanner {
             for (index, row) in rows.enumerated() { ancestors[row.timeline] = .init(rows: Array(rows[..<index])) }
             histories[timeline] = TimelineHistory(rows: rows)
         }
-        guard let sample = archive.segments.keys.max(by: { $0.description < $1.description }) else {
+        guard let sample = archive.segments.highest else {
             throw BackupError("the archive of stanza \"\(repository.stanza)\" contains no WAL")
         }
         (self.backups, self.archive, self.scanner) = (backups, archive, scanner)
+        (self.repository, self.database) = (repository, database)
         tree = TimelineTree(histories: histories)
         segmentSize = try await self.scanner.header(of: sample).segmentSize
     }
@@ -208,7 +213,7 @@ struct RecoveryPlanner {
     {
         let lineage = range.lineage
         var first = range.segments.lowerBound
-        while first > 0, archive.segments[lineage.segment(first - 1)] != nil { first -= 1 }
+        while first > 0, archive.segments.contains(lineage.segment(first - 1)) { first -= 1 }
         let older = backups(along: lineage).prefix { $0 != range.backup }.reversed()
             .filter { lineage.number(of: $0.startSegment) >= first }
         func plan(from backup: StanzaInfo.Backup) -> RecoveryPlan {
@@ -270,10 +275,11 @@ struct RecoveryPlanner {
             var number = fork.rawValue / segmentSize
             // An expired segment is older than every backup. An isolated server archives nothing, so the time of
             // archiving is an upper bound, which also covers a server that was idle.
-            guard let archived = archive.segments[lineage.segment(number)], time < archived + .seconds(1) else {
+            guard let archived = try await archiveTime(of: lineage.segment(number)), time < archived + .seconds(1)
+            else {
                 return true
             }
-            while archive.segments[lineage.segment(number)] != nil {
+            while archive.segments.contains(lineage.segment(number)) {
                 for event in try await events(in: lineage.segment(number), along: lineage) where event.lsn >= fork {
                     switch event.kind {
                     case .promotion(let start): return start <= time
@@ -289,6 +295,15 @@ struct RecoveryPlanner {
     }
 
     // MARK: WAL
+
+    /// Returns nil if the segment is not in the archive.
+    mutating func archiveTime(of segment: WALSegmentName) async throws(BackupError) -> WallTime? {
+        guard archive.segments.contains(segment) else { return nil }
+        if archiveTimes[segment] == nil {
+            archiveTimes = try await repository.archiveTimes(near: [segment], in: database)
+        }
+        return archiveTimes[segment]
+    }
 
     /// A backup and the consecutive archived segments from its start.
     struct WALRange {
@@ -325,7 +340,7 @@ struct RecoveryPlanner {
         guard let next, next > lineage.number(of: backup.stopSegment) else {
             throw gapError(lineage.segment(next ?? first), target)
         }
-        let continues = archive.segments.keys.contains { lineage.number(of: $0) > next && lineage.contains($0) }
+        let continues = archive.segments.contains { lineage.number(of: $0) > next && lineage.contains($0) }
         return WALRange(
             backup: backup, lineage: lineage, segments: first...next - 1, gap: continues ? lineage.segment(next) : nil)
     }
