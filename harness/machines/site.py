@@ -289,7 +289,7 @@ class Site:
 
     def tell_logs(self):
         for machine in self.machines:
-            units = ('patroni', 'patroni-etcd', 'patroni-care', 'patroni-door', 'patroni-vip', 'pooler', 'pgbouncer')
+            units = ('patroni', 'patroni@15-main', 'patroni-etcd', 'patroni-care', 'patroni-door', 'patroni-vip', 'pooler', 'pgbouncer')
             for unit in units if machine.process else ():
                 if lines := machine.attempt(f'journalctl -q -n 12 -o cat -u {unit} | cut -c -240')[1]:
                     print(f'--- {machine.name}, {unit}\n{lines}', flush=True)
