@@ -17,13 +17,16 @@ package struct HandoverCheck: Sendable {
         _ request: FailoverRequest, in cluster: Cluster, _ settings: ClusterSettings,
         fetchWhy: @escaping @Sendable (Member) async -> JSON?
     ) async {
-        // Patroni has neither of these services.
-        guard let leader = cluster.leaderMember, leader.upgradeProtocolVersion != nil else { return }
-        guard let why = await fetchWhy(leader) else {
+        guard let leader = cluster.leaderMember else { return }
+        let current: HandoverCapabilities
+        if leader.upgradeProtocolVersion == nil {
+            current = HandoverCapabilities(patroniLeaderOf: cluster)
+        } else if let why = await fetchWhy(leader) {
+            current = HandoverCapabilities(why: why)
+        } else {
             unresponsiveLeader = leader.name
             return
         }
-        let current = HandoverCapabilities(why: why)
         guard current.hasServices else { return }
         let eligibility = PromotionEligibility(cluster, settings)
         let members = cluster.members.filter {

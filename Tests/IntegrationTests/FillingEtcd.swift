@@ -23,6 +23,14 @@ extension IntegrationTests {
                 try await eventually("the warning ends") {
                     try await leader.control("why").output.contains("No action needed")
                 }
+
+                for _ in 1...100 where (try? await etcd.put("/other", String(repeating: "x", count: 100_000))) == nil {
+                    break
+                }
+                _ = try await leader.sql("CREATE TABLE advances_the_lsn ()")
+                try await eventually("what-if refuses") {
+                    try await leader.control("what-if \(leader.name) dies").errors.contains("space exceeded")
+                }
                 try await leader.stop()
                 try await daemon.end()
             }

@@ -2,7 +2,9 @@
 
 import PatroniClusterModel
 import PatroniConfiguration
+import PatroniDiagnostics
 import PatroniPlatform
+import PatroniPorts
 import Testing
 
 @testable import PatroniAgent
@@ -42,6 +44,27 @@ import Testing
         let dynamic: JSONObject = ["synchronous_mode": true, "sealed_failover": false, "check_timeline": true]
         let findings = Preflight.migrationFindings(in: cluster(running: "4.1.6"), try configuration(dynamic))
         #expect(!findings.contains { $0.detail.contains("ttl") || $0.detail.contains("timeline") })
+    }
+
+    @Test func `a permanent logical slot is reported, and a switchover warns if the candidate lacks it`() async throws {
+        let dynamic: JSONObject = [
+            "slots": ["cdc": ["database": "shop", "plugin": "pgoutput"], "wal": ["type": "physical"]]
+        ]
+        var cluster = cluster(running: "4.1.6")
+        let findings = Preflight.migrationFindings(in: cluster, try configuration(dynamic))
+        #expect(findings.filter { $0.detail.contains("slot") }.map { $0.detail.contains("cdc") } == [true])
+
+        cluster.configuration = StoredConfiguration(values: dynamic, version: KeyVersion(1))
+        cluster.leader = Leader(name: "beta")
+        cluster.members.append(Member(name: "alpha"))
+        for isUsable in [true, false] {
+            let check = await HandoverCheck(
+                FailoverRequest(leader: "beta", candidate: "alpha"), in: cluster, ClusterSettings()
+            ) { _ in
+                ["usable_slots": ["cdc": .bool(isUsable)]]
+            }
+            #expect(check.warnings.count == (isUsable ? 0 : 1))
+        }
     }
 
     @Test func `an old Patroni is reported, and a migrated cluster has no report`() throws {

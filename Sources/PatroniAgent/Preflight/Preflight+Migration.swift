@@ -20,7 +20,22 @@ extension Preflight {
         let differences = differencesFromPatroni(configuration.local, configuration.cluster).map {
             PreflightFinding("migration", .warning, $0.change, remedy: "To keep Patroni's behaviour, \($0.remedy).")
         }
-        return outdated + differences + [additionsFinding(configuration.local, configuration.cluster)]
+        return outdated + differences + logicalSlotFindings(configuration.dynamic) + [
+            additionsFinding(configuration.local, configuration.cluster)
+        ]
+    }
+
+    /// No setting restores Patroni's behaviour, because a new slot would make its consumer skip commits.
+    private static func logicalSlotFindings(_ dynamic: JSONObject) -> [PreflightFinding] {
+        (dynamic["slots"]?.object?.pairs ?? []).filter { $0.value["plugin"] != nil }.map { slot, _ in
+            PreflightFinding(
+                "migration", .warning,
+                "if a replica without a copy of logical slot \"\(slot)\" is promoted, the slot is not created again",
+                remedy: """
+                    Before the switchover, check that "patronictl ready" passes. To copy the slot, the rewind user (or \
+                    else the superuser) must be able to connect to the primary.
+                    """)
+        }
     }
 
     private static func differencesFromPatroni(_ local: AgentConfiguration, _ settings: ClusterSettings)

@@ -59,7 +59,7 @@ struct Preflight: Sendable {
     private func clusterProblemFindings() async -> [PreflightFinding] {
         let page = await LocalAgentProbe(localConfiguration).fetch("problems", timeout: dcsTimeout)
         return (page?["problems"]?.array ?? []).compactMap(ClusterProblem.init(json:))
-            .filter { $0.severity != .info && $0.code != .etcd }
+            .filter { $0.severity != .info && $0.code != .etcd && $0.code != .dcsFilling }
             .map {
                 PreflightFinding($0.code.rawValue, .warning, $0.message, remedy: $0.advice.isEmpty ? nil : $0.advice)
             }

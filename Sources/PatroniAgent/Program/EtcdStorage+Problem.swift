@@ -23,7 +23,7 @@ extension EtcdStorage {
                 """,
             advice: """
                 Set --auto-compaction-retention=1h on every etcd server, and restart one at a time. If that is \
-                already set, increase --quota-backend-bytes.
+                already set, run "etcdctl defrag" on each server, or increase --quota-backend-bytes.
                 """)
     }
 

@@ -14,8 +14,11 @@ extension Assessment {
             return [
                 ClusterProblem(
                     .backup,
-                    message: "\(member.name) ignores the backup settings, so it does not archive WAL as a primary.",
-                    advice: "Upgrade its agent, or check its log for an invalid setting.")
+                    message:
+                        "\(member.name) ignores the backup settings, so as a primary it takes no backups, and archives WAL only if archive_command is configured.",
+                    advice:
+                        "Unless you are rolling back to Patroni, upgrade its agent, or check its log for an invalid setting."
+                )
             ]
         }
     }

@@ -77,6 +77,18 @@ extension Assessment {
     func status(of name: MemberName) -> ReportedStatus? { facts.responses[name]?.reportedStatus }
     func health(of name: MemberName) -> MemberHealth? { diagnosis(of: name)?.health }
 
+    func dcsWriteProblem(of member: Member) -> ClusterProblem? {
+        let name = member.name
+        guard let error = diagnosis(of: name)?.dcsWriteError, !hasLostDCS(member), facts.dcsError == nil else {
+            return nil
+        }
+        let remedy =
+            error.contains("space exceeded") ? "Compact and defragment etcd, and disarm its alarm" : "Fix the DCS"
+        return ClusterProblem(
+            .dcsWriteFails, on: name, message: "\(name) could not write to the DCS: \(error)".withFullStop,
+            advice: "\(remedy), because a failover requires writes.")
+    }
+
     /// The problems that the member's agent has found, unless the assessment already contains them.
     private func reportedProblems(of member: Member) -> [ClusterProblem] {
         let name = member.name
@@ -108,14 +120,7 @@ extension Assessment {
                         "Remove the setting, or tag \(name) as a delayed replica with nofailover, nosync and noloadbalance."
                 ))
         }
-        if let error = diagnosis(of: name)?.dcsWriteError, !hasLostDCS(member), facts.dcsError == nil {
-            let remedy =
-                error.contains("space exceeded") ? "Compact and defragment etcd, and disarm its alarm" : "Fix the DCS"
-            problems.append(
-                ClusterProblem(
-                    .dcsWriteFails, on: name, message: "\(name) could not write to the DCS: \(error)".withFullStop,
-                    advice: "\(remedy), because a failover requires writes."))
-        }
+        if let problem = dcsWriteProblem(of: member) { problems.append(problem) }
         guard member.problem == nil, outage == nil, !problems.contains(where: { $0.code == .checkFailed }) else {
             return problems
         }

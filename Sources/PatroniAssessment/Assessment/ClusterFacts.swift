@@ -46,6 +46,14 @@ extension ClusterFacts {
             if status.peer.position ?? .zero > member.position ?? .zero {
                 updated.members[index].updatePositions(from: status)
             }
+            // Patroni 3.0.2 reports no replication state, but its upstream lists the connection.
+            if member.runsPatroni, member.replicationState == nil,
+                responses.values.contains(where: {
+                    $0.reportedStatus?.streams.contains { $0.name.matches(member.name) } == true
+                })
+            {
+                updated.members[index].replicationState = "streaming"
+            }
             guard response.diagnosis?.health != nil else { continue }
             updated.members[index].state = status.state ?? member.state
             if status.replicationState == nil { updated.members[index].replicationState = nil }

@@ -82,6 +82,11 @@ extension Assessment {
             return Headline(.bad, message, Self.failedPromotionAdvice, details: volumes.map(\.text) + failures)
                 .presenting(volumes)
         }
+        let writeFailures = able.compactMap(dcsWriteProblem)
+        if let first = writeFailures.first, writeFailures.count == able.count {
+            return Headline(.bad, message, first.advice, details: writeFailures.map(\.message)).presenting(
+                writeFailures)
+        }
         let standbys = able.isEmpty ? unavailableSynchronousStandbys : []
         let described = (able.isEmpty && obstacles.isEmpty ? members.map(\.name) : obstacles.map(\.name))
             .filter { name in !standbys.contains { $0.matches(name) } }

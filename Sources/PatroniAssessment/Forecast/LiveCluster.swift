@@ -18,6 +18,8 @@ package struct LiveCluster: Sendable, Hashable {
     package var dcsVoters: [DCSVoter] = []
     /// The leader's `synchronous_commit`, if commits do not wait for a standby with it.
     package var commitLevelWithoutStandbys: String?
+    /// Why the leader's last write to the DCS has failed. The forecasts assume that writes succeed.
+    package var dcsWriteError: String?
 
     package init(
         cluster: Cluster, settings: ClusterSettings, wallTime: WallTime, reports: [MemberName: MemberReport],
@@ -28,6 +30,12 @@ package struct LiveCluster: Sendable, Hashable {
         self.wallTime = wallTime
         self.reports = reports
         self.minimumLeaderLockLifetime = minimumLeaderLockLifetime ?? settings.ttl
+        // Patroni 3.0.2 reports no replication state, but its upstream lists the connection.
+        let streaming = reports.values.flatMap(\.streamingClients)
+        for member in cluster.members where member.runsPatroni && streaming.contains(where: member.name.matches) {
+            guard case .standby(let position, _)? = reports[member.name]?.server else { continue }
+            self.reports[member.name]?.server = .standby(position, isStreaming: true)
+        }
     }
 
     package var leader: MemberName? { cluster.leaderName }
@@ -74,6 +82,7 @@ package struct MemberReport: Sendable, Hashable {
     package var hasWatchdogFailed: Bool
     /// Why a slot that the member should have is missing or unusable, by slot name.
     package var slotProblems: [String: SlotProblem] = [:]
+    var streamingClients: [MemberName] = []
 
     package init(server: Server, timeline: Timeline? = Timeline(1), hasWatchdogFailed: Bool = false) {
         self.server = server
@@ -90,6 +99,7 @@ package struct MemberReport: Sendable, Hashable {
                 isStreaming: response.isReceivingWAL),
             timeline: response.timeline, hasWatchdogFailed: response.hasWatchdogFailed)
         slotProblems = SlotProblem.all(in: page)
+        streamingClients = ReportedStatus(page: page)?.streams.map(\.name) ?? []
     }
 
     /// Builds the report from the member key in the DCS, which can be up to one HA cycle old.

@@ -6,6 +6,7 @@ import PatroniDiagnostics
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension ControlSession {
     func fetchLiveCluster(scope: String, group: Int?) async throws(ControlError) -> LiveCluster {
@@ -16,6 +17,7 @@ extension ControlSession {
         if let leader = view.cluster.leaderMember, reports[leader.name] != nil {
             let page = await fetchJSON(Freshness.current.endpoint("why"), from: leader, within: .seconds(5))
             live.commitLevelWithoutStandbys = MemberHealth(page: page)?.levelWithoutStandbys
+            live.dcsWriteError = page?["dcs_write_error"]?.string
         }
         return live
     }

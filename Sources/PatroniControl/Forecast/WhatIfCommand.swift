@@ -38,6 +38,13 @@ struct WhatIfCommand: ControlCommand {
         var live = try await session.fetchLiveCluster(scope: scope, group: group)
         switch words.query {
         case .event(let event):
+            if let error = live.dcsWriteError {
+                throw .failed(
+                    """
+                    cannot make a forecast, because the leader could not write to the DCS: \(error.withoutControlCharactersKeepingLines)
+                    HINT: A failover or a switchover requires such writes. Run "patronictl why".
+                    """)
+            }
             switch event {
             case .siteFailure, .hostFailure:
                 live.dcsVoters = try await session.fetchDCSVoters(scope: scope, group: group)

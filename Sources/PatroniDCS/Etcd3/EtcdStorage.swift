@@ -7,7 +7,7 @@ import PatroniPlatform
 import PatroniSupport
 
 package struct EtcdStorage: Sendable, Equatable {
-    /// The size of the data, without the free pages that etcd reuses.
+    /// The size of the database file, including its free pages. The quota applies to that size.
     package var usedBytes: Int64
     package var quotaBytes: Int64
     /// Whether old revisions have ever been discarded. etcd keeps all of them by default.
@@ -26,7 +26,7 @@ package struct EtcdStorage: Sendable, Equatable {
                 .flatMap { Double(String(decoding: $0.dropFirst(prefix.count), as: UTF8.self)) }
                 .flatMap { Int64(exactly: $0) }
         }
-        guard let used = gauge("mvcc_db_total_size_in_use_in_bytes"), let quota = gauge("server_quota_backend_bytes"),
+        guard let used = gauge("mvcc_db_total_size_in_bytes"), let quota = gauge("server_quota_backend_bytes"),
             quota > 0
         else { return nil }
         self.init(

@@ -34,7 +34,7 @@ package struct ClusterProblem: Sendable, Hashable {
         let generalAdvice =
             isLeader
             ? "Correct the slots setting with \"patronictl edit-config\", or create the database or plugin that the slot requires."
-            : "Check that the slot's consumer is running. The log of \(member) has the details."
+            : "Check that the slot's consumer is running, and that the rewind user (or else the superuser) can connect to the primary. The log of \(member) has the details."
         self.init(
             .slotUnusable, on: member, about: slot,
             message: "Replication slot \"\(slot)\" on \(member) \(problem.state)".withFullStop,

@@ -52,6 +52,12 @@ package struct HandoverCapabilities: Sendable, Hashable {
         virtualIP = VirtualIPReport(why?["virtual_ip"])
     }
 
+    /// Patroni reports nothing, but creates every permanent slot that is missing on the leader.
+    package init(patroniLeaderOf cluster: Cluster) {
+        let slots = cluster.configuration?.values["slots"]?.object?.keys ?? []
+        self.init(why: ["usable_slots": .object(JSONObject(slots.map { ($0, true) }))])
+    }
+
     /// Whether a handover could lose anything.
     package var hasServices: Bool { !failoverSlots.isEmpty || !permanentSlots.isEmpty || virtualIP != nil }
 

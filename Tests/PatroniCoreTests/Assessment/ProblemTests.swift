@@ -22,6 +22,29 @@ import Testing
         return readiness.verdict
     }
 
+    @Test func `a replica of Patroni 3 streams if its upstream lists it`() {
+        var facts = Scene.healthy
+        facts.change("pg2") { ($0.patroniVersion, $0.replicationState) = ("3.0.2", nil) }
+        facts.set("pg2", "replication_state", .null)
+        facts.responses["pg2"]?.whyResponse = nil
+        func isStreamingInForecast() -> Bool? {
+            let reports = facts.responses.compactMapValues { $0.statusPage.flatMap(MemberReport.init(statusPage:)) }
+            return LiveCluster(cluster: facts.cluster, settings: facts.settings, wallTime: Scene.noon, reports: reports)
+                .reports["pg2"]?.isStreaming
+        }
+        #expect(!codes(facts).contains(.notStreaming) && isStreamingInForecast() == true)
+        facts.streams("pg3")
+        #expect(codes(facts).contains(.notStreaming) && isStreamingInForecast() == false)
+    }
+
+    @Test func `an election is not announced while the DCS rejects writes`() {
+        var facts = Scene.healthy
+        facts.loseLeader()
+        #expect(Assessment(facts).problems.first?.advice.contains("Wait for the election") == true)
+        for name: MemberName in ["pg2", "pg3"] { facts.why(name, "dcs_write_error", "mvcc: database space exceeded") }
+        #expect(Assessment(facts).problems.first?.advice.contains("disarm its alarm") == true)
+    }
+
     @Test func `blocked commits are attributed to the nosync tags`() {
         var facts = Scene.healthy
         facts.synchronous(.on, strict: true)
