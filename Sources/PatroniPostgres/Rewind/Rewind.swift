@@ -160,12 +160,19 @@ package struct Rewind: Sendable {
 
     // MARK: crash recovery
 
+    /// Returns whether the data is a base backup that has not been started. Before PostgreSQL 15, a primary that has crashed
+    /// during an exclusive backup also has the label.
+    func hasBackupLabel() async -> Bool {
+        let label = server.files.dataDirectory.appending("backup_label")
+        return await offPool { FileReading.exists(label) } && server.version >= 150_000
+    }
+
     /// Runs crash recovery without connections or archiving, so that the control data shows where the WAL ends
     /// (HA-077). The server must be stopped. Returns an error message, or nil on success.
     func recoverInSingleUserMode(by deadline: Moment = .distantFuture) async -> String? {
         let data = server.files.dataDirectory
         do { try await marker.requireCompleteData() } catch { return error.explanation }
-        if server.version >= 150_000, await offPool({ FileReading.exists(data.appending("backup_label")) }) {
+        if await hasBackupLabel() {
             return "cannot run crash recovery in single-user mode: the data directory contains a backup_label file"
         }
         await archivePendingWAL(by: deadline)

@@ -110,6 +110,7 @@ final class Rewinder {
         guard await tracker.terminateOrphans(), control.allowsRewind, !tracker.isRunning else {
             throw JobFailure("PostgreSQL has not been shut down cleanly")
         }
+        if await rewind.hasBackupLabel() { throw JobFailure("the base backup has not been started yet") }
         do throws(JobFailure) { try await preparer.correctPermissions() } catch { log.error("\(error)") }
         await preparer.removeEmptyLockFiles()
         log.info("doing crash recovery in a single user mode")
