@@ -102,6 +102,8 @@ package actor Agent {
     package var localConfiguration: AgentConfiguration { loop.state.config.local }
     package func localConfigurationUpdates() -> AsyncStream<AgentConfiguration> { loop.state.config.updates() }
     package var configuration: LayeredConfiguration { loop.state.config.layered }
+    /// Makes a later cycle write patroni.dynamic.json again.
+    package func invalidateDynamicConfigurationFile() { loop.state.config.invalidateDynamicConfigurationFile() }
     var isConfigurationFileRejected: Bool { loop.state.config.isFileRejected }
     var cluster: Cluster? { loop.state.cluster.current }
     var flightLog: FlightLog { loop.state.flightRecord.flightLog }

@@ -12,8 +12,17 @@ extension IntegrationTests {
                 let member = try await cluster.waitForLeader()
                 let repository = "\(member.folder)/repository"
                 try #require(try await member.control("backup setup --force --repo \(repository)").succeeded)
-                let handover = try await member.control("backup handover --force")
-                try #require(handover.succeeded, "\(handover)")
+                let files = [
+                    "\(member.dataDirectory).pgbackrest/pgbackrest.conf",
+                    "\(member.dataDirectory)/patroni.dynamic.json",
+                ]
+                for file in files {
+                    try await Shell.check("rm \(file)")
+                    try await eventually("\(file) is restored") { try await Shell.run("test -s \(file)").succeeded }
+                }
+                try await eventually("the handover succeeds") {
+                    try await member.control("backup handover --force").succeeded
+                }
                 #expect(try await member.control("backup handover --force").output.contains("Not changed"))
                 #expect(try await member.control("backup").succeeded)
 
@@ -32,7 +41,7 @@ extension IntegrationTests {
             }
         }
 
-        @Test func `members with different paths are refused`() async throws {
+        @Test func `members with different paths need local values`() async throws {
             var options = ClusterOptions()
             options.dynamicPostgres = ["parameters: {archive_mode: 'on'}"]
             let ours = try await Lab.shared.value.ours
@@ -44,6 +53,15 @@ extension IntegrationTests {
                 let before = try await cluster.key("config")
                 try await eventually("every member has applied the settings") {
                     try await leader.control("backup handover --force").errors.contains("their paths differ")
+                }
+                for member in cluster.members {
+                    let command = try await member.sql("SHOW archive_command")
+                    let setting = "s|^  parameters: {|&archive_command: '\(command)', |"
+                    try await Shell.check("sed -i \(Shell.quoted(setting)) \(member.configurationFile)")
+                    try #require(try await member.rest("POST", "/reload").status == 202)
+                }
+                try await eventually("the local values are recognized") {
+                    try await leader.control("backup handover --force").output.contains("on every member")
                 }
                 #expect(try await cluster.key("config") == before)
             }

@@ -51,10 +51,11 @@ import Testing
     @Test func `archiving is derived unless the operator has configured it`() throws {
         func parameters(_ backup: JSONObject, _ own: JSONObject) -> JSONObject {
             var parameters = own
-            MemberBackupSettings(
+            var settings = MemberBackupSettings(
                 local: [:], dynamic: ["backup": .object(backup)],
                 cluster: ClusterID(namespace: "", scope: "my shop", citusGroup: 2), dataDirectory: "/it's 100%"
-            ).addArchiveParameters(to: &parameters)
+            )
+            settings.addArchiveParameters(to: &parameters)
             return parameters
         }
         let derived = parameters(["repository": "/backup"], ["archive_timeout": "5s"])

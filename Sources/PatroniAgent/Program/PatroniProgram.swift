@@ -72,21 +72,18 @@ struct PatroniProgram: Sendable {
             time: time,
             logger: Logger(label: "patroni.notices"))
         let agent = Agent(ports: ports, configuration: configuration)
-        let signalHandling = Task { await Self.handleSignals(signals, agent) }
-        let certificates = Task { await monitorCertificates(agent) }
-        let access = Task { await monitorHBALockout(agent) }
+        let monitors = [
+            Task { await Self.handleSignals(signals, agent) },
+            Task { await monitorCertificates(agent) },
+            Task { await monitorHBALockout(agent) },
+            Task { await monitorDynamicConfigurationFile(agent) },
+            Task { if let serviceReporter { await serviceReporter.reportPeriodically(for: agent) } },
+        ]
         let backups = BackupService(status: ports.status, logger: Logger(label: "patroni.backup")) {
             await agent.localConfiguration
         }
         let backingUp = startService(of: agent, if: { $0.backup.shared != nil }) { await backups.run() }
-        let serviceReporting = Task { await serviceReporter?.reportPeriodically(for: agent) }
-        defer {
-            serviceReporting.cancel()
-            signalHandling.cancel()
-            certificates.cancel()
-            access.cancel()
-            backingUp.cancel()
-        }
+        defer { for task in monitors + [backingUp] { task.cancel() } }
         guard try await agent.connectAndVerifyName() else { return 0 }
         await agent.startCheckingForMissingClusterData()
         let verifier = RestoreVerifier(for: agent)
@@ -193,6 +190,20 @@ struct PatroniProgram: Sendable {
                 log.warning("\(access.denialMessage). HINT: Run \"patroni preflight\" to see which rule to add.")
             }
             checked = postgres
+        }
+    }
+
+    /// Detects a changed or deleted patroni.dynamic.json. The read runs outside the HA loop, because the disk can hang.
+    private func monitorDynamicConfigurationFile(_ agent: Agent) async {
+        while !Task.isCancelled {
+            var configuration = await agent.configuration
+            configuration.invalidateSavedDynamicCopy()
+            if let copy = configuration.unsavedDynamicCopy,
+                await offPool({ (try? FileReading.text(copy.path, limit: copy.text.utf8.count + 1)) != copy.text })
+            {
+                await agent.invalidateDynamicConfigurationFile()
+            }
+            await time.sleep(until: time.now + configuration.cluster.loopWait)
         }
     }
 

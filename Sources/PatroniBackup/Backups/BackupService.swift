@@ -60,6 +60,7 @@ package actor BackupService {
         while !Task.isCancelled {
             let member = await readConfiguration()
             update(member)
+            await checkConfigurationFile(member)
             await checkArchiver(member)
             await suspendArchivingIfDemoted(member)
             await checkForCopy(member)
@@ -129,6 +130,15 @@ package actor BackupService {
             await work(settings, member)
             worker = nil
         }
+    }
+
+    /// Makes the worker restore a file that was changed or deleted. After an error, the worker is retried anyway.
+    private func checkConfigurationFile(_ member: AgentConfiguration) async {
+        guard worker == nil, observed.repositoryError == nil, let settings = member.backup.shared,
+            let file = try? MemberStanza(settings, of: member).configuration,
+            await offPool(by: time.now + Self.pollInterval, { file.isWritten }) == false
+        else { return }
+        nextRepositoryCheck = time.now
     }
 
     private func checkArchiver(_ member: AgentConfiguration) async {

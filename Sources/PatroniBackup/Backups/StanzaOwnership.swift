@@ -20,6 +20,9 @@ struct StanzaOwnership: Sendable {
     /// While this file exists, pgBackRest refuses to archive and to take backups, but still restores.
     private var stopFile: FilePath { stanza.workDirectory.appending("lock/\(stanza.settings.stanza).stop") }
 
+    /// Whether `archive_command` can run without the agent. The getter blocks.
+    var allowsArchiving: Bool { stanza.configuration?.isWritten != false && !FileReading.exists(stopFile) }
+
     func recordedOwner(of database: StanzaInfo.Database) async throws(BackupError) -> (id: String, cluster: String)? {
         try await stanza.pgBackRest.read(.owner, in: database).map {
             ($0["id"]?.string ?? "", $0["cluster"]?.string ?? "")
@@ -56,9 +59,7 @@ struct StanzaOwnership: Sendable {
 
     /// Writes the pgBackRest configuration. If it has changed, archiving is suspended until ``verify(_:)`` succeeds.
     func writeConfigurationFile() async throws(BackupError) {
-        guard let configuration = stanza.configuration,
-            await offPool({ (try? FileReading.text(configuration.file)) != configuration.text })
-        else { return }
+        guard let configuration = stanza.configuration, await !offPool({ configuration.isWritten }) else { return }
         try await suspendArchiving()
         try await stanza.writeConfigurationFile()
     }

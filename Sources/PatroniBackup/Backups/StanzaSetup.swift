@@ -32,15 +32,25 @@ package struct MemberBackupCheck: Sendable, Hashable, Codable {
     package var isApplied: Bool
     /// Whether the member has a passphrase. Nil with an operator's own configuration, and from an earlier release.
     package var isEncrypted: Bool?
-    /// The `archive_command` that the agent derives from the `backup` settings. Nil from an earlier release.
-    package var archiveCommand: String?
+    /// Nil from an earlier release.
+    package var archiving: Archiving?
+
+    /// What decides whether WAL would still be archived under Patroni.
+    package struct Archiving: Sendable, Hashable, Codable {
+        /// The `archive_command` that the agent derives from the `backup` settings, or nil if that parameter is configured.
+        package var derivedCommand: String?
+        /// Whether the pgBackRest configuration is in place, and archiving is not suspended.
+        package var isReady: Bool
+
+        private enum CodingKeys: String, CodingKey { case derivedCommand = "derived_command", isReady = "ready" }
+    }
 
     private enum CodingKeys: String, CodingKey {
         case stanzaIdentity = "stanza_identity"
         case isArchiveModeOn = "archive_mode"
         case isApplied = "applied"
         case isEncrypted = "encrypted"
-        case archiveCommand = "archive_command"
+        case archiving
     }
 }
 
@@ -81,12 +91,15 @@ struct StanzaSetup: Sendable {
         let command = try await member.postgres.query("SHOW archive_command").first?[0]
         let isOn = command != "(disabled)"
         let usesCommand = !isOn || (member.backup.archiveCommand ?? command) == command
+        let ownership = StanzaOwnership(stanza: try MemberStanza(stanza.settings, of: member), id: ownerID)
         return MemberBackupCheck(
             stanzaIdentity: identity, isArchiveModeOn: isOn,
             isApplied: member.backup.shared == stanza.settings && usesCommand
                 && (stanza.configuration == nil || member.backup.ownerID == ownerID),
             isEncrypted: stanza.configuration.map { _ in member.backup.credentials.passphrase != nil },
-            archiveCommand: member.backup.archiveCommand)
+            archiving: .init(
+                derivedCommand: member.backup.isArchiveCommandConfigured ? nil : member.backup.archiveCommand,
+                isReady: await offPool { ownership.allowsArchiving }))
     }
 
     /// Creates the stanza unless it exists, and claims it. This member must be the primary.

@@ -15,6 +15,9 @@ package struct PgBackRestConfiguration: Sendable, Hashable {
 
     package var file: FilePath { workDirectory.appending("pgbackrest.conf") }
 
+    /// The getter blocks.
+    var isWritten: Bool { (try? FileReading.text(file)) == text }
+
     package init(
         repository: BackupRepository, stanza: String, credentials: BackupCredentials, dataDirectory: FilePath,
         workDirectory: FilePath
@@ -83,7 +86,7 @@ package struct PgBackRestConfiguration: Sendable, Hashable {
 
     /// Creates the work directory and writes the file if it differs. Only the owner can read it. This call blocks.
     package func write() throws(BackupError) {
-        if (try? FileReading.text(file)) == text { return }
+        if isWritten { return }
         try Self.requireGeneratedOrMissing(file)
         do throws(FileError) {
             try FileTree.create(workDirectory)

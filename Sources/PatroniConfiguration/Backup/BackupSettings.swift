@@ -125,6 +125,8 @@ package struct MemberBackupSettings: Sendable, Hashable {
     package var credentials = BackupCredentials()
     /// Whether the agent creates the stanza and expires backups although the operator configures the repository.
     package var managesStanza = false
+    /// Whether `postgresql.parameters` has an `archive_command`, which replaces ``archiveCommand``.
+    package private(set) var isArchiveCommandConfigured = false
     /// The directory for pgBackRest's configuration and lock files. It is outside the data directory, so that the
     /// credentials are not copied into backups.
     package var workDirectory: FilePath
@@ -164,8 +166,10 @@ package struct MemberBackupSettings: Sendable, Hashable {
     ///
     /// `restore_command` is not set. PostgreSQL runs it several times during a promotion, so an unreachable repository
     /// would delay every failover.
-    func addArchiveParameters(to parameters: inout JSONObject) {
-        if let archiveCommand { Self.addArchiveParameters(for: archiveCommand, to: &parameters) }
+    mutating func addArchiveParameters(to parameters: inout JSONObject) {
+        guard let archiveCommand else { return }
+        isArchiveCommandConfigured = parameters.keys.contains { $0.lowercased() == "archive_command" }
+        Self.addArchiveParameters(for: archiveCommand, to: &parameters)
     }
 
     package static func addArchiveParameters(for archiveCommand: String, to parameters: inout JSONObject) {

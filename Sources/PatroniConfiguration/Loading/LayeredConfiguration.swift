@@ -118,7 +118,11 @@ package struct LayeredConfiguration: Sendable {
     /// Applies a reloaded local configuration and returns whether it changed. If the new configuration is invalid,
     /// throws and keeps the previous one.
     package mutating func adopt(_ loaded: LocalConfiguration) throws(ConfigurationError) -> Bool {
-        if loaded.values.text() == localTree.text() { return false }
+        if loaded.values.text() == localTree.text() {
+            // The values can be the result of an override that the file has now made unnecessary.
+            loadingWarnings = loaded.warnings
+            return false
+        }
         let rotation = RotationRecord(dynamicConfiguration: dynamic)
         if rotation.hasRetired(settings: loaded.values, caCertificate: nil),
             !rotation.hasRetired(settings: localTree, caCertificate: nil)

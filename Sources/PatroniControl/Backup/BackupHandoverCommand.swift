@@ -25,13 +25,17 @@ struct BackupHandoverCommand: ControlCommand {
         guard try view.backupSettings().repository != nil else {
             return session.terminal.printLine("Not changed: your own archive_command also applies under Patroni.")
         }
-        let command = try await Self.commonArchiveCommand(in: view, dynamic, session)
+        guard let command = try await Self.commonArchiveCommand(in: view, dynamic, session) else {
+            return session.terminal.printLine("Not changed: archiving has been handed over on every member.")
+        }
         var postgres = dynamic["postgresql"]?.object ?? [:]
         let current = postgres["parameters"]?.object ?? [:]
         var parameters = current
         MemberBackupSettings.addArchiveParameters(for: command, to: &parameters)
         let added = parameters.pairs.filter { current[$0.key] == nil }
-        if added.isEmpty { return session.terminal.printLine("Not changed: archiving has already been handed over.") }
+        if added.isEmpty {
+            return session.terminal.printLine("Not changed: the dynamic configuration has the parameters.")
+        }
         session.terminal.printLine(
             "Parameters to add to the dynamic configuration:"
                 + added.map { "\n  \($0.key): \($0.value.pythonText)" }.joined())
@@ -45,9 +49,11 @@ struct BackupHandoverCommand: ControlCommand {
             """)
     }
 
+    /// Returns nil if every member has a configured `archive_command`.
     private static func commonArchiveCommand(in view: ClusterView, _ dynamic: JSONObject, _ session: ControlSession)
-        async throws(ControlError) -> String
+        async throws(ControlError) -> String?
     {
+        guard view.cluster.leaderMember != nil else { throw .failed("cluster \"\(view.scope)\" has no leader") }
         try await BackupSetupCommand.requireAllMembers(view, session)
         let proposal = StanzaProposal(
             dynamic["backup"]?.object ?? [:],
@@ -60,23 +66,26 @@ struct BackupHandoverCommand: ControlCommand {
                 throw .failed(
                     "\(name) has not applied the backup settings\nHINT: Run \"patronictl backup setup\" first.")
             }
-            guard let command = check.archiveCommand else {
+            guard let archiving = check.archiving else {
                 throw .failed("the agent on \(name) does not support this command\nHINT: Upgrade that agent.")
             }
-            commands.append((name, command))
+            guard archiving.isReady else {
+                throw .failed(
+                    "\(name) could not archive WAL as the primary\nHINT: Run \"patronictl why\", and try again.")
+            }
+            if let command = archiving.derivedCommand { commands.append((name, command)) }
         }
-        guard let first = commands.first else { throw .failed("cluster \"\(view.scope)\" has no running member") }
-        guard commands.allSatisfy({ $0.text == first.text }) else {
+        guard commands.allSatisfy({ $0.text == commands.first?.text }) else {
             let lines = commands.map {
                 "  \($0.member): {archive_mode: \"on\", archive_timeout: 60s, archive_command: \(JSON.string($0.text).text())}"
             }
             throw .failed(
                 """
                 cannot store one archive_command for all members, because their paths differ
-                HINT: Add these values to postgresql.parameters in each member's local configuration file instead:
+                HINT: Add these values to postgresql.parameters in each member's local configuration file, reload the members, and run this command again:
                 \(lines.joined(separator: "\n"))
                 """)
         }
-        return first.text
+        return commands.first?.text
     }
 }

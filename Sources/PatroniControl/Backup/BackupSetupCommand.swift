@@ -114,7 +114,7 @@ struct BackupSetupCommand: ControlCommand {
         guard let absent = await session.fetchAbsentMemberSlots(of: view.cluster).first else { return }
         throw .failed(
             """
-            could not check member "\(absent)": it is missing from the DCS
+            could not check the member with replication slot "\(absent)": it is missing from the DCS
             HINT: Start the member. If it will not return, add it to removed_members with "patronictl edit-config".
             """)
     }
