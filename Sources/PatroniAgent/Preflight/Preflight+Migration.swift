@@ -49,7 +49,8 @@ extension Preflight {
                 (
                     """
                     when all members are migrated, a failover starts \(silence.preciseDescription) after the leader has \
-                    stopped responding, instead of after ttl (\(settings.ttl.wholeSeconds) s)
+                    stopped responding, instead of after ttl (\(settings.ttl.wholeSeconds) s), and also if the primary's \
+                    storage stalls for several seconds
                     """, edit("sealed_failover=off")
                 ))
         }

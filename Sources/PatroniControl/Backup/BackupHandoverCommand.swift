@@ -45,7 +45,7 @@ struct BackupHandoverCommand: ControlCommand {
         session.terminal.printLine(
             """
             Success: WAL archiving will continue under Patroni. Keep the pgBackRest configuration file on every node.
-            Patroni takes no backups and deletes no old WAL, so schedule "pgbackrest backup" yourself.
+            Patroni takes no backups and deletes no old WAL, so schedule backups as shown in migration.md.
             """)
     }
 
