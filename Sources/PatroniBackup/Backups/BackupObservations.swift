@@ -77,8 +77,10 @@ struct BackupObservations: Sendable {
         guard let restoreTest else { return }
         let isOverdue = restoreTest.isOverdue(every: days, at: now)
         report.restoreTests = BackupReport.Backups(latest: restoreTest.succeededAt, isOverdue: isOverdue)
-        if days > 0, let error = restoreTest.error {
-            report.addProblem("The last restore test failed \(error.withFullStop)", advice: nil)
+        if let error = restoreTest.error {
+            report.addProblem(
+                "The last restore test failed \(error.withFullStop)",
+                advice: "Correct the cause, and run \"patronictl restore --verify\".")
         } else if isOverdue, let last = restoreTest.succeededAt {
             report.addProblem(
                 "The last successful restore test is \((now - last).roundedDescription) old.",

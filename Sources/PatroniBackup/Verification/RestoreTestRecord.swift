@@ -7,7 +7,7 @@ import PatroniSupport
 /// It is stored in the repository, so that the schedule and the metric continue on any member.
 struct RestoreTestRecord: Sendable, Hashable, Codable {
     var succeededAt: WallTime?
-    /// When a scheduled test last failed, if no test has succeeded since.
+    /// When a test of the whole archive last failed, if no test has succeeded since.
     var failedAt: WallTime?
     var error: String?
     /// The labels of the backups whose latest test has failed.

@@ -65,15 +65,6 @@ package struct RestoreTestScheduler: Sendable {
             guard !Task.isCancelled, let next = await verifier.poll(), next.id == job.id else { return false }
             job = next
         }
-        guard let error = job.error else { return true }
-        let (now, reason) = (
-            time.wallTime, "on \(status.current.name): \(error.splitAtLineFeeds().joined(separator: ". "))"
-        )
-        do throws(BackupError) {
-            try await stanza.updateRestoreTestRecord { ($0.failedAt, $0.error) = (now, reason) }
-        } catch {
-            log.warning("could not record the failed restore test in the repository: \(error.message)")
-        }
         return true
     }
 }

@@ -167,8 +167,13 @@ package actor RestoreVerifier {
                 }
             }
         } catch {
-            if let label = error.failedBackup {
-                await record { $0.failedBackups = ($0.failedBackups ?? []).union([label]) }
+            let (label, now, isComplete) = (error.failedBackup, time.wallTime, request == RestoreRequest(to: .latest))
+            let reason =
+                "on \(context.configuration.name): \(error.description.splitAtLineFeeds().joined(separator: ". "))"
+            guard label != nil || isComplete else { throw error }
+            await record { record in
+                if let label { record.failedBackups = (record.failedBackups ?? []).union([label]) }
+                if isComplete { (record.failedAt, record.error) = (now, reason) }
             }
             throw error
         }
