@@ -60,7 +60,12 @@ struct NodeBackupSetup {
 
     /// Checks the repository and adds it to the plan. Returns the lines for the plan's description.
     func plan(repository text: String?, scope: String, _ plan: inout SetupPlan) async throws(NodeError) -> [String] {
-        guard let text else { return [] }
+        guard let text else {
+            guard let source = plan.restoreSource else { return [] }
+            // "backup setup --take-over" needs the source's secrets on every node, and "join" copies them from this one.
+            Self.add(source.credentials, try source.credentials.s3CAFile.map(OwnedFile.read), to: &plan, host.layout)
+            return ["NOT back up the new cluster until you run \"patronictl backup setup\""]
+        }
         let settings = BackupSettings(
             repository: try NodeError.catching { try BackupRepository(text) },
             stanza: BackupSettings.defaultStanza(for: ClusterID(namespace: "", scope: scope)))
@@ -164,6 +169,15 @@ struct NodeBackupSetup {
 
     // MARK: Repository access
 
+    private static func add(
+        _ given: BackupCredentials, _ certificate: String?, to plan: inout SetupPlan, _ layout: NodeLayout
+    ) {
+        var credentials = given
+        credentials.s3CAFile = certificate.map { _ in layout.certificateDirectory.appending(caFileName) }
+        plan.pemFiles[caFileName] = certificate
+        if !credentials.section.isEmpty { plan.settings["backup"] = .object(credentials.section) }
+    }
+
     /// Reads the stanza as PostgreSQL's user, and adds the credentials to the plan. Returns nil if there is no stanza.
     private func inspect(
         _ settings: BackupSettings, _ given: BackupCredentials, _ certificate: String?, _ plan: inout SetupPlan
@@ -172,11 +186,9 @@ struct NodeBackupSetup {
         guard SystemInfo.findExecutable("pgbackrest") != nil else {
             throw NodeError("backups require pgBackRest on every database node\nHINT: Install the package pgbackrest.")
         }
-        var credentials = given
-        credentials.s3CAFile = certificate.map { _ in host.layout.certificateDirectory.appending(Self.caFileName) }
-        plan.pemFiles[Self.caFileName] = certificate
-        if !credentials.section.isEmpty { plan.settings["backup"] = .object(credentials.section) }
+        Self.add(given, certificate, to: &plan, host.layout)
 
+        var credentials = given
         let (directory, user) = (host.layout.root.appending("run/patroni-backup-check"), host.layout.postgresUser)
         try OwnedFile.remove(directory)
         defer { try? OwnedFile.remove(directory) }
