@@ -31,8 +31,8 @@ NEW_VERSION = '17'
 
 def create_debian_nodes(site: Site) -> list[Machine]:
     """Boot three nodes that have Debian's packages, and no PostgreSQL cluster."""
-    # The nodes cannot reach a mirror.
-    call('chroot', site.debian, *ENVIRONMENT, 'sh', '-ec', f'apt-get update; {INSTALL} --download-only {PACKAGES}')
+    # The nodes cannot reach a mirror. Newer package lists would invalidate the downloads of the other parts.
+    call('chroot', site.debian, *ENVIRONMENT, *f'{INSTALL} --download-only {PACKAGES}'.split())
 
     def boot(name: str, number: int, layers: list[Path]) -> Machine:
         site.machines.append(machine := Machine(site, name, number, layers, 'switch'))
