@@ -68,7 +68,9 @@ extension ActivitySample.Process {
         else { return nil }
         let switches = status.split(separator: "\n").first { $0.hasPrefix("voluntary_ctxt_switches:") }
         // The kernel reports a frozen process as sleeping, and counts a context switch for each signal that it is sent.
-        let isFrozen = (try? FileReading.text(FilePath("/proc/\(entry.pid)/wchan"))) == "do_freezer_trap"
+        // Some kernels are compiled with `do_freezer_trap` inlined into `get_signal`.
+        let waitChannel = try? FileReading.text(FilePath("/proc/\(entry.pid)/wchan"))
+        let isFrozen = waitChannel == "do_freezer_trap" || waitChannel == "get_signal"
         self.init(
             startTicks: entry.startTicksSinceBoot, title: title.trimmed, state: isFrozen ? "T" : entry.state,
             voluntaryContextSwitches: switches?.split(whereSeparator: \.isWhitespace).last.flatMap { UInt64($0) } ?? 0,
