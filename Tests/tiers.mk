@@ -4,7 +4,7 @@
 # A cluster test is extended unless it is listed here. These are the main job on each DCS, and the regression tests for split-brain and
 # lost data. The three groups take about the same time.
 SCENARIOS_1 = BesideRealPatroni/.each.takes.over InKubernetes/.a.cluster.is.born WhenTheAPIServerFails/.without.failsafe.mode \
-    ScalingDown/.the CheckedPromotion/.a.promotion
+    ScalingDown/.the CheckedPromotion/.a.promotion StanzaOwner/.each.segment
 SCENARIOS_2 = LifeOfACluster/ CommandsAsRoot/ WhereTheClusterLives/ CopiesFromBackups/ \
     WhenThingsBreak/.when.the.primary.s.node.dies WhenThingsBreak/.reinit.does.not.throw.away \
     WhenThingsBreak/.a.primary.that.cannot.reach WhenThingsBreak/.a.member.that.is.stopped \

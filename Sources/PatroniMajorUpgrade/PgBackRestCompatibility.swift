@@ -28,7 +28,8 @@ enum PgBackRestCompatibility {
 extension UpgradeContext {
     /// The problem is only a notice if the operator maintains the configuration, which can override pgBackRest's check.
     func checkPgBackRest(_ report: inout PrecheckReport, by deadline: Moment) async {
-        guard facts.isArchiving, let command = facts.archiveCommand, command.hasPrefix("pgbackrest "),
+        guard facts.isArchiving, let command = facts.archiveCommand,
+            command.hasPrefix("pgbackrest ") || command.contains(MemberBackupSettings.ownerCheckPrefix),
             let result = try? await ProgramRun(["pgbackrest", "version"], output: .captured(limit: 1024)).result(
                 by: deadline),
             let problem = PgBackRestCompatibility.problem(installed: result.output, postgresVersion: newVersion)

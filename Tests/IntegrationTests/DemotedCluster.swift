@@ -9,7 +9,7 @@ extension IntegrationTests {
     @Suite("A demoted cluster") struct DemotedCluster {
         private static let demotion = "demote-cluster --force --restore-command false"
 
-        @Test func `archiving is suspended until the owner of the stanza is verified again`() async throws {
+        @Test func `archiving resumes after a promotion if the cluster still owns the stanza`() async throws {
             var options = ClusterOptions()
             options.dynamicPostgres = ["parameters: {archive_mode: 'on'}"]
             try await TestCluster.with(.embedded, members: [try await Lab.shared.value.ours], options: options) {
@@ -20,9 +20,6 @@ extension IntegrationTests {
                 let time = try await member.sql("SELECT clock_timestamp() FROM pg_sleep(1)")
                 try await member.sql("CREATE TABLE t ()")
                 try #require(try await member.control(Self.demotion).succeeded)
-                try await eventually("pgBackRest is stopped", within: .seconds(30)) {
-                    try await Shell.run("test -e \(member.dataDirectory).pgbackrest/lock/*.stop").succeeded
-                }
                 try #require(try await member.control("promote-cluster --force").succeeded)
                 try await eventually("a backup", within: .seconds(120)) { try await member.control("backup").succeeded }
                 try await eventually("the history files of the skipped timelines are archived", within: .seconds(120)) {

@@ -168,6 +168,13 @@ enum Who: String, CaseIterable {
         }
     }
 
+    @Test(arguments: ["/replica", "/read-only", "/async"]) func `a diverged replica gets no clients`(_ target: String) {
+        var snapshot = StatusSnapshot.replica { $0.cluster = batman(position: 1000) }
+        #expect(status(snapshot, target) == 200)
+        snapshot.hasDiverged = true
+        #expect(status(snapshot, target) == 503)
+    }
+
     @Test func `nobody lags behind an unknown position`() {
         let snapshot = StatusSnapshot.replica {
             $0.cluster = nil

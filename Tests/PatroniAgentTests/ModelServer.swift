@@ -309,7 +309,8 @@ actor ModelServer: AllServerCapabilities {
     func rewind(from remote: StandbyClusterSource) async -> RewindOutcome { .rewound }
     func divergence(from remote: StandbyClusterSource) async -> Divergence { .none }
     func isArchiving(by deadline: Moment) async -> Bool { troubles.archives }
-    func canArchiveSkippedTimelines(by deadline: Moment) async -> Bool { troubles.archives }
+    func canSkipTimelines(by deadline: Moment) async -> Bool { troubles.archives }
+    func streamingReplicaNames(by deadline: Moment) async -> [String] { [] }
     func isArchiveResponsive(by deadline: Moment) async -> Bool { true }
     func switchWALSegment(by deadline: Moment) async {}
     func archiveShutdownSegment(by deadline: Moment) async throws(JobFailure) { did.append("archive") }

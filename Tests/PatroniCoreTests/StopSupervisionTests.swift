@@ -152,6 +152,18 @@ import Testing
         #expect(long.isEmpty, "it gets on")
     }
 
+    @Test func `the archive backlog can be skipped once the replicas have all WAL`() {
+        var stop = Self.supervision()
+        (stop.consumers, stop.lastFileTimeout) = ([:], .seconds(3))
+        let found = Self.steps(&stop, seconds: 0...103) { second in
+            var snapshot = Look(
+                controlFileState: second < 50 ? .shuttingDown : .shutDown, walSenders: second < 100 ? [Self.quiet] : [])
+            snapshot.archiverPID = 9
+            return snapshot
+        }
+        #expect(found == [101: .stopArchiver(9), 102: .stopArchiver(9), 103: .stopImmediately(.archiveCommandStalled)])
+    }
+
     @Test func `a frozen server is killed: it could go on any moment`() {
         var stop = Self.supervision()
         let frozen = Look(controlFileState: .inProduction, clientCount: 2, isFrozen: true)

@@ -63,11 +63,36 @@ import Testing
         let command = ArchiveCommand.expand(try #require(derived["archive_command"]?.string), path: "wal", file: "")
         #expect(
             ParsedCommand(command)?.arguments == [
+                "/it's 100%.pgbackrest/if-owner-of-my_shop-2.sh", "pgbackrest",
                 "--config=/it's 100%.pgbackrest/pgbackrest.conf", "--stanza=my_shop-2", "archive-push", "wal",
             ])
         #expect(parameters(["repository": "/backup"], ["Archive_Command": "cp"]) == ["Archive_Command": "cp"])
         #expect(parameters(["stanza": "main"], [:]).isEmpty)
         #expect(!DynamicSettings.newErrors(in: ["backup": ["repository": "backup"]], replacing: [:]).isEmpty)
+    }
+
+    @Test(arguments: [true, false]) func `the chart's archive_command gets the owner check`(isManaged: Bool) {
+        let command = "pgbackrest --stanza=main archive-push %p"
+        var parameters: JSONObject = ["archive_command": .string(command)]
+        var settings = MemberBackupSettings(
+            local: ["backup": ["manage_stanza": .bool(isManaged)]], dynamic: ["backup": ["stanza": "main"]],
+            cluster: ClusterID(namespace: "", scope: "shop"), dataDirectory: "/data")
+        settings.addArchiveParameters(to: &parameters)
+        let check = isManaged ? "sh /data.pgbackrest/if-owner-of-main.sh " : ""
+        #expect(parameters["archive_command"] == .string(check + command))
+    }
+
+    @Test func `an owner ID is not valid in a copy of its Kubernetes object`() {
+        var stored = StoredConfiguration(values: [:], version: KeyVersion(1))
+        stored.objectID = "original"
+        #expect(stored.backupOwnerID == nil)
+        let id = BackupSettings.makeOwnerID(for: stored)
+        stored.values[BackupSettings.ownerKey] = .string(id)
+        #expect(stored.backupOwnerID == id && !stored.isBackupOwnerIDCopyable)
+        stored.objectID = "copy"
+        #expect(stored.backupOwnerID == BackupSettings.unverifiedOwnerID)
+        stored.values[BackupSettings.ownerKey] = "cluster-1"
+        #expect(stored.backupOwnerID == "cluster-1" && stored.isBackupOwnerIDCopyable)
     }
 }
 

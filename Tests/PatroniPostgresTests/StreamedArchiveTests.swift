@@ -38,18 +38,23 @@ import Testing
         return health.problems.first { $0.code == .timelineGap }
     }
 
-    @Test func `IDs are skipped for another site only if the archive gets the placeholders`() async throws {
+    @Test func `IDs are skipped for another site unless an archive might be streamed`() async throws {
         let member = try TestMember("one") { $0.parameters["archive_mode"] = "on" }
         try await withMembers(member) {
             try await member.bootstrap()
             let archiver = try await member.database().server.archiver
+            #expect(await archiver.canSkipTimelines(by: soon()))
+            try await member.value("CREATE ROLE barman LOGIN REPLICATION")
             for (command, expected) in [("", false), ("/bin/true", false), (" exit 0; ", false), ("test -f %p", true)] {
                 try await member.value("ALTER SYSTEM SET archive_command = '\(command)'")
                 try await member.value("SELECT pg_reload_conf()")
                 try await eventually("the reload") { try await member.value("SHOW archive_command") == command }
-                #expect(await archiver.canArchiveSkippedTimelines(by: soon()) == expected, "\(command)")
+                #expect(await archiver.canSkipTimelines(by: soon()) == expected, "\(command)")
             }
-            try await withArchiver(of: member) { #expect(await !archiver.canArchiveSkippedTimelines(by: soon())) }
+            try await withArchiver(of: member) {
+                #expect(await !archiver.canSkipTimelines(by: soon()))
+                #expect(await archiver.streamingReplicaNames(by: soon()).isEmpty)
+            }
         }
     }
 

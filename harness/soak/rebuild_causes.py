@@ -34,8 +34,6 @@ def excuse_for_rebuild(member: str, moment: float, history: History, spans: Sequ
     if any(event.name == REWIND and was_interrupted(event, moment, history, spans) for event in events):
         return 'its rewind was interrupted'
     for duplicate in history.events_between(start, moment, DUPLICATE_TIMELINE):
-        if any(span.action == 'standby-drill' and span.affects(member) for span in spans):
-            return 'both clusters chose the same timeline ID during a drill'
         restores = [span for span in spans if span.action == 'restore-dcs' and span.start < duplicate.time]
         absences = [span for span in spans if span.affects(member) and not is_harmless(span)]
         if any(span.overlaps(restore.start, duplicate.time) for span in absences for restore in restores):

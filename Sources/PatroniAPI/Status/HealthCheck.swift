@@ -100,7 +100,7 @@ struct HealthCheck: Sendable {
     /// (API-047 to API-050).
     private func passesReplicaCheck(_ query: Query, _ leader: LeaderCheckResults) -> Bool {
         guard !leader.failsReplicaChecks, server.role == .replica, server.isRunning,
-            !snapshot.tags.excludesLoadBalancing, !isReplayingBackup
+            !snapshot.tags.excludesLoadBalancing, !isReplayingBackup, !snapshot.hasDiverged
         else { return false }
         if let desired = Self.value("replication_state", query), desired != server.standbyProgress?.replicationState {
             return false

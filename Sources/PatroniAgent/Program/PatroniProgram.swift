@@ -54,7 +54,7 @@ struct PatroniProgram: Sendable {
     }
 
     private func runAgent() async throws(StartFailure) -> Int32 {
-        try await requireSupportedDataDirectory()
+        try await prepareDataDirectory()
         let signals = try signalStream()
         // This check must precede the guards, which replace the fencer of the data directory.
         if await LocalAgentProbe(localConfiguration).listener(timeout: .seconds(1)) == .thisMember {
@@ -79,9 +79,9 @@ struct PatroniProgram: Sendable {
             Task { await monitorDynamicConfigurationFile(agent) },
             Task { if let serviceReporter { await serviceReporter.reportPeriodically(for: agent) } },
         ]
-        let backups = BackupService(status: ports.status, logger: Logger(label: "patroni.backup")) {
-            await agent.localConfiguration
-        }
+        let backups = BackupService(
+            status: ports.status, backend: AgentBackend(agent: agent), logger: Logger(label: "patroni.backup")
+        ) { await agent.localConfiguration }
         let backingUp = startService(of: agent, if: { $0.backup.shared != nil }) { await backups.run() }
         defer { for task in monitors + [backingUp] { task.cancel() } }
         guard try await agent.connectAndVerifyName() else { return 0 }
@@ -121,11 +121,14 @@ struct PatroniProgram: Sendable {
         return 0
     }
 
-    private func requireSupportedDataDirectory() async throws(StartFailure) {
+    private func prepareDataDirectory() async throws(StartFailure) {
         let version = await offPool { [localConfiguration] in
             DataDirectoryVersion.read(localConfiguration.postgres.dataDirectory)
         }
         if let obstacle = version.flatMap(OldestSupportedVersion.unsupportedReason) { throw StartFailure(obstacle) }
+        do throws(FileError) { try await localConfiguration.discardCopiedBackupOwnership() } catch {
+            throw StartFailure(error.description)
+        }
     }
 
     /// Runs a polling service from the moment at which it is first configured, so that an unused one costs no CPU time.

@@ -53,7 +53,7 @@ struct ArchiveRepair: Sendable {
     }
 
     /// Returns false if `pg_wal` no longer has the segment.
-    private func push(_ segment: WALSegmentName) async throws(BackupError) -> Bool {
+    func push(_ segment: WALSegmentName) async throws(BackupError) -> Bool {
         let copy = workDirectory.appending("patroni-archive-repair").appending(segment.description)
         let result = await Result.of { () async throws(BackupError) -> Bool in
             guard try await offPool({ () throws(BackupError) in try self.copy(segment, to: copy) }) else {

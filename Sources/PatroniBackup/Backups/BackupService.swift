@@ -23,7 +23,8 @@ package actor BackupService {
     private static let repositoryInterval = Duration.seconds(300)
     private static let retryInterval = Duration.seconds(30)
 
-    private let readConfiguration: @Sendable () async -> AgentConfiguration
+    private let configuration: @Sendable () async -> AgentConfiguration
+    private let backend: any APIBackend
     private let status: StatusHolder
     private let log: Logger
     private let time = SystemClock()
@@ -44,15 +45,19 @@ package actor BackupService {
     /// segment that PostgreSQL had not archived.
     private var verified: (label: String?, end: UInt64)?
 
+    /// See ``StanzaOwnership/previousID``.
+    private var verifiedOwnerID: String?
+
     private var assignedAt = Moment(nanoseconds: 0)
     private var clones = CloneProgressTracker(at: Moment(nanoseconds: 0))
     /// Whether a due backup waits for ``isFirstReplicaPending()`` to become false.
     private var isBackupPostponed = false
 
     package init(
-        status: StatusHolder, logger: Logger, configuration: @escaping @Sendable () async -> AgentConfiguration
+        status: StatusHolder, backend: any APIBackend, logger: Logger,
+        configuration: @escaping @Sendable () async -> AgentConfiguration
     ) {
-        (self.status, log, readConfiguration) = (status, logger, configuration)
+        (self.status, self.backend, log, self.configuration) = (status, backend, logger, configuration)
     }
 
     /// Runs until the task is cancelled, and then terminates a running backup.
@@ -62,12 +67,15 @@ package actor BackupService {
             update(member)
             await checkConfigurationFile(member)
             await checkArchiver(member)
-            await suspendArchivingIfDemoted(member)
             await checkForCopy(member)
             await time.sleep(until: time.now + Self.pollInterval)
         }
         worker?.cancel()
         await worker?.value
+    }
+
+    private func readConfiguration() async -> AgentConfiguration {
+        await configuration().verifyingBackupOwner(in: cluster)
     }
 
     private var cluster: Cluster? { status.current.cluster ?? status.current.lastClusterWithLeader }
@@ -135,8 +143,8 @@ package actor BackupService {
     /// Makes the worker restore a file that was changed or deleted. After an error, the worker is retried anyway.
     private func checkConfigurationFile(_ member: AgentConfiguration) async {
         guard worker == nil, observed.repositoryError == nil, let settings = member.backup.shared,
-            let file = try? MemberStanza(settings, of: member).configuration,
-            await offPool(by: time.now + Self.pollInterval, { file.isWritten }) == false
+            let stanza = try? MemberStanza(settings, of: member),
+            await offPool(by: time.now + Self.pollInterval, { stanza.hasFiles }) == false
         else { return }
         nextRepositoryCheck = time.now
     }
@@ -155,20 +163,6 @@ package actor BackupService {
         observed.primary = primary
     }
 
-    /// The other site can take over the stanza, and the promotion in a drill must not archive into it. PostgreSQL archives
-    /// immediately after a promotion, so the suspension starts as soon as the demotion has archived its last segment.
-    private func suspendArchivingIfDemoted(_ member: AgentConfiguration) async {
-        let snapshot = status.current
-        guard snapshot.settings.isStandbyCluster, snapshot.server.running?.standby != nil,
-            assignment?.role == .suspended,
-            let settings = member.backup.shared, settings.repository != nil
-        else { return }
-        do throws(BackupError) {
-            try await StanzaOwnership(stanza: MemberStanza(settings, of: member), id: member.backup.ownerID)
-                .suspendArchiving()
-        } catch { observed.repositoryError = error }
-    }
-
     private func checkForCopy(_ member: AgentConfiguration) async {
         guard assignment != nil else { return }
         let found = await offPool(by: time.now + Self.pollInterval) {
@@ -180,14 +174,22 @@ package actor BackupService {
     private func work(_ settings: BackupSettings, _ member: AgentConfiguration) async {
         do throws(BackupError) {
             let stanza = try MemberStanza(settings, of: member)
-            let ownership = StanzaOwnership(stanza: stanza, id: member.backup.ownerID)
-            try await ownership.writeConfigurationFile()
+            let ownership = StanzaOwnership(stanza: stanza, id: member.backup.ownerID, previousID: verifiedOwnerID)
+            try await ownership.writeFiles()
             if isPrimary {
                 if try await stanza.createIfMissing() { log.info("created stanza \"\(settings.stanza)\"") }
+                if let stored = cluster?.configuration,
+                    try await ownership.needsNewID(isCopyable: stored.isBackupOwnerIDCopyable)
+                {
+                    nextRepositoryCheck = time.now + Self.retryInterval
+                    return try await backend.replaceBackupOwnerID(member.backup.ownerID)
+                }
                 try await backUpIfNeeded(stanza, ownership)
             } else if assignment?.role != .suspended {
                 // A replica that cannot reach the repository would be unable to archive after a failover.
-                try await ownership.verify(try stanza.currentDatabase(in: try await stanza.pgBackRest.info()))
+                let database = try stanza.currentDatabase(in: try await stanza.pgBackRest.info())
+                _ = try await ownership.updateOwnerCheck(for: database)
+                if try await !ownership.verify(database) { verifiedOwnerID = ownership.id }
             }
             if !Task.isCancelled { observed.repositoryError = nil }
         } catch {
@@ -236,15 +238,20 @@ package actor BackupService {
         _ stanza: MemberStanza, _ ownership: StanzaOwnership
     ) async throws(BackupError) -> (schedule: BackupSchedule, primary: PrimaryState) {
         var info = try await stanza.pgBackRest.info()
-        var hasOwner = try await ownership.verify(try stanza.currentDatabase(in: info))
+        var needsClaim = try await ownership.verify(try stanza.currentDatabase(in: info))
         let primary = try await PrimaryState(of: stanza.postgres, using: session)
         if try await stanza.needsUpgrade(try stanza.currentDatabase(in: info), for: primary) {
             try await stanza.runConnected("stanza-upgrade")
             log.info("upgraded stanza \"\(stanza.settings.stanza)\" to PostgreSQL \(primary.majorVersion)")
-            (info, hasOwner) = (try await stanza.pgBackRest.info(), false)
+            (info, needsClaim) = (try await stanza.pgBackRest.info(), true)
         }
-        if !hasOwner { try await ownership.claim() }
+        if needsClaim { try await ownership.claim() }
+        verifiedOwnerID = ownership.id
         let database = try stanza.currentDatabase(in: info)
+        if try await ownership.updateOwnerCheck(for: database) || needsClaim {
+            // After a failure, PostgreSQL's archiver sleeps for a minute unless it is signalled.
+            _ = try? await stanza.postgres.query("SELECT pg_reload_conf()")
+        }
         let restoreTest: RestoreTestRecord?
         do throws(BackupError) { restoreTest = try await stanza.restoreTestRecord(in: database) } catch {
             // An unreadable record prevents neither a backup nor the alert for an overdue test.
@@ -262,7 +269,7 @@ package actor BackupService {
         var repairError: BackupError?
         if !isVerified, primary.archivingObstacle == nil {
             let repair = ArchiveRepair(
-                pgBackRest: stanza.pgBackRest.archivingSynchronously, primary: primary,
+                pgBackRest: stanza.writer.archivingSynchronously, primary: primary,
                 walDirectory: stanza.walDirectory,
                 workDirectory: stanza.workDirectory)
             // A failed repair does not prevent a backup, which also expires old WAL.
@@ -363,7 +370,7 @@ extension BackupService: BackupControl {
                 guard let settings = member.backup.shared else { throw BackupError.notSetUp }
                 var stanza = try MemberStanza(settings, of: member)
                 stanza.pgBackRest.environment = PgBackRest.failFastEnvironment
-                try await StanzaOwnership(stanza: stanza, id: member.backup.ownerID).writeConfigurationFile()
+                try await stanza.writeConfigurationFile()
                 return .object(try await stanza.catalog())
             case .check:
                 let setup = try StanzaSetup(request: body, on: member)

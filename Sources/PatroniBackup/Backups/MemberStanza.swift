@@ -40,6 +40,14 @@ struct MemberStanza: Sendable {
 
     var walDirectory: FilePath { postgres.dataDirectory.appending("pg_wal") }
 
+    /// Nil unless the stanza is managed.
+    var ownerCheck: OwnerCheck? { isManaged ? OwnerCheck(for: pgBackRest, in: workDirectory) : nil }
+    /// Use it for every command that writes to the stanza, except to create, upgrade or claim it.
+    var writer: PgBackRest { ownerCheck?.checkedPgBackRest ?? pgBackRest }
+
+    /// Whether the agent's files in the work directory are in place. The getter blocks.
+    var hasFiles: Bool { configuration?.isWritten != false && ownerCheck.map { FileReading.exists($0.file) } != false }
+
     func writeConfigurationFile() async throws(BackupError) {
         try await offPool { () throws(BackupError) in try configuration?.write() }
     }
@@ -70,11 +78,11 @@ struct MemberStanza: Sendable {
 
     /// Runs a command that connects to PostgreSQL. For a managed stanza, it uses the agent's credentials.
     func runConnected(
-        _ command: String, _ arguments: [String] = [],
+        _ command: String, _ arguments: [String] = [], using program: PgBackRest? = nil,
         by deadline: Moment = SystemClock().now + PgBackRest.queryTimeout,
         onProgress: (@Sendable (Int) -> Void)? = nil
     ) async throws(BackupError) {
-        var (pgBackRest, arguments) = (pgBackRest, arguments)
+        var (pgBackRest, arguments) = (program ?? pgBackRest, arguments)
         // A backup is labelled with the local time, and fails if its label is older than one from another node.
         if isManaged { pgBackRest.environment["TZ"] = "UTC" }
         for (name, value) in isManaged ? postgres.agentConnection.parameters : [:] {
@@ -107,7 +115,8 @@ struct MemberStanza: Sendable {
             size = ByteCount(Int64(Double(lastFull.storedSize.bytes) * min(growth, 1)))
         }
         let directory = RepositoryDirectory(path: path, stanza: settings.stanza) {
-            (try? await PrimaryState(of: postgres)) != nil
+            guard (try? await PrimaryState(of: postgres)) != nil else { return false }
+            return (try? await writer.info()) != nil
         }
         try await directory.guardBackup(needing: size) {
             () throws(BackupError) in try await runBackup(type, onProgress)
@@ -120,7 +129,7 @@ struct MemberStanza: Sendable {
         let retention = ["--repo1-retention-full-type=time", "--repo1-retention-full=\(settings.keepDays)"]
         try await runConnected(
             "backup", ["--type=\(type.rawValue)", "--no-backup-standby"] + (isManaged ? retention : []),
-            by: .distantFuture, onProgress: onProgress)
+            using: writer, by: .distantFuture, onProgress: onProgress)
     }
 
     /// Lists the backups and the recoverable time ranges of all repositories.

@@ -8,8 +8,9 @@ import SystemPackage
 struct RepositoryDirectory: Sendable {
     let path: FilePath
     let stanza: String
-    /// Returns whether this member is still the primary. Otherwise the next leader might be resuming the backup.
-    let isPrimary: @Sendable () async -> Bool
+    /// Returns whether this member is still the primary of the stanza's owner. Otherwise an incomplete backup might be
+    /// running elsewhere.
+    let isWriter: @Sendable () async -> Bool
 
     /// pgBackRest's exit status if another process is taking a backup.
     private static let lockErrorStatus: Int32 = 50
@@ -39,7 +40,7 @@ struct RepositoryDirectory: Sendable {
 
     /// The directories are renamed first, because their deletion can outlast this member's leadership.
     private func cleanUp() async {
-        guard await isPrimary(), !Task.isCancelled else { return }
+        guard await isWriter(), !Task.isCancelled else { return }
         let backups = path.appending("backup/\(stanza)")
         await offPool {
             for label in incompleteBackups(in: backups) {

@@ -7,21 +7,19 @@ import PatroniSupport
 import SystemPackage
 
 /// A copy of a cluster has the same system identifier, so pgBackRest accepts its WAL and its backups. The stanza
-/// therefore records an ID that is also in its owner's dynamic configuration. A stanza that an earlier release has
-/// set up has no owner. An operator's own pgBackRest configuration is not checked.
+/// therefore records an ID that is also in its owner's dynamic configuration, and ``OwnerCheck`` compares the two before
+/// each write. A stanza that the agents do not manage has no owner.
 struct StanzaOwnership: Sendable {
     let stanza: MemberStanza
     /// This cluster's ID, or nil if it has none.
     let id: String?
+    /// The last ID with which this agent process has owned the stanza. A copy of the cluster has no such process.
+    var previousID: String?
 
-    /// Distinguishes the agent's stop file from the empty one that `pgbackrest stop` creates.
+    /// The contents of the file with which earlier releases stopped pgBackRest.
     private static let stopFileText = "Patroni has not confirmed that this cluster owns the stanza.\n"
 
-    /// While this file exists, pgBackRest refuses to archive and to take backups, but still restores.
-    private var stopFile: FilePath { stanza.workDirectory.appending("lock/\(stanza.settings.stanza).stop") }
-
-    /// Whether `archive_command` can run without the agent. The getter blocks.
-    var allowsArchiving: Bool { stanza.configuration?.isWritten != false && !FileReading.exists(stopFile) }
+    private var validID: String? { id == BackupSettings.unverifiedOwnerID ? nil : id }
 
     func recordedOwner(of database: StanzaInfo.Database) async throws(BackupError) -> (id: String, cluster: String)? {
         try await stanza.pgBackRest.read(.owner, in: database).map {
@@ -30,7 +28,7 @@ struct StanzaOwnership: Sendable {
     }
 
     func claim() async throws(BackupError) {
-        guard let id, stanza.configuration != nil else { return }
+        guard let id, stanza.isManaged else { return }
         if id == BackupSettings.unverifiedOwnerID {
             throw BackupError("cannot claim the stanza without an ID for this cluster", hint: "Upgrade patronictl.")
         }
@@ -39,42 +37,53 @@ struct StanzaOwnership: Sendable {
             ["id": .string(id), "cluster": .string(cluster)], to: .owner, workDirectory: stanza.workDirectory)
     }
 
-    /// Allows archiving if the stanza is this cluster's or has no owner, and returns whether it has one. Otherwise
-    /// suspends archiving and throws.
+    /// Throws unless this cluster owns the stanza or is allowed to claim it. Returns whether it must be claimed.
     @discardableResult
     func verify(_ database: StanzaInfo.Database) async throws(BackupError) -> Bool {
-        if stanza.configuration == nil { return true }
+        guard stanza.isManaged else { return false }
         let owner = try await recordedOwner(of: database)
-        if id == BackupSettings.unverifiedOwnerID || owner != nil && owner?.id != id {
-            try await suspendArchiving()
+        if id == BackupSettings.unverifiedOwnerID || owner != nil && owner?.id != id && owner?.id != previousID {
             throw .stanzaHasOtherOwner(stanza.settings.stanza, owner: owner?.cluster)
-        }
-        try await changeStopFile { [stopFile] () throws(FileError) in
-            if (try? FileReading.text(stopFile)) == Self.stopFileText { try DurableFile.remove(stopFile) }
         }
         // A full volume must not prevent archiving. The next verification repeats the write.
         await offPool { try? OwnershipProof(of: stanza.settings, ownerID: id, in: stanza.workDirectory)?.write() }
-        return owner != nil
+        return owner?.id != id
     }
 
-    /// Writes the pgBackRest configuration. If it has changed, archiving is suspended until ``verify(_:)`` succeeds.
-    func writeConfigurationFile() async throws(BackupError) {
-        guard let configuration = stanza.configuration, await !offPool({ configuration.isWritten }) else { return }
-        try await suspendArchiving()
+    /// Returns whether the cluster lacks a suitable ID, and is allowed to claim the stanza with a new one.
+    func needsNewID(isCopyable: Bool) async throws(BackupError) -> Bool {
+        guard stanza.isManaged, validID == nil || isCopyable else { return false }
+        let database = try stanza.currentDatabase(in: try await stanza.pgBackRest.info())
+        if let owner = try await recordedOwner(of: database) { return owner.id == previousID }
+        if id != BackupSettings.unverifiedOwnerID { return true }
+        return try await stanza.pgBackRest.archivedWAL(of: database).segments.isEmpty
+    }
+
+    /// Writes the pgBackRest configuration, and an ``OwnerCheck`` that refuses every write if there is none yet.
+    func writeFiles() async throws(BackupError) {
         try await stanza.writeConfigurationFile()
-    }
-
-    /// Lasts until ``verify(_:)`` succeeds.
-    func suspendArchiving() async throws(BackupError) {
-        try await changeStopFile { [stopFile] () throws(FileError) in
-            if FileReading.exists(stopFile) { return }
-            try FileTree.create(stopFile.parent)
-            try AtomicFile.write(stopFile, Self.stopFileText)
+        try await changeOwnerCheck { [validID] check throws(FileError) in
+            if validID == nil || !FileReading.exists(check.file) { try check.refuseAll() }
+            return false
         }
     }
 
-    private func changeStopFile(_ change: @escaping @Sendable () throws(FileError) -> Void) async throws(BackupError) {
-        do throws(FileError) { try await offPool(change) } catch {
+    /// Gives this cluster's ID to the ``OwnerCheck``, and returns whether that is a change.
+    func updateOwnerCheck(for database: StanzaInfo.Database) async throws(BackupError) -> Bool {
+        guard let validID else { return false }
+        let stopFile = stanza.workDirectory.appending("lock/\(stanza.settings.stanza).stop")
+        return try await changeOwnerCheck { check throws(FileError) in
+            if (try? FileReading.text(stopFile)) == Self.stopFileText { try DurableFile.remove(stopFile) }
+            return try check.expect(validID, in: database)
+        }
+    }
+
+    @discardableResult
+    private func changeOwnerCheck(_ change: @escaping @Sendable (OwnerCheck) throws(FileError) -> Bool)
+        async throws(BackupError) -> Bool
+    {
+        guard let check = stanza.ownerCheck else { return false }
+        do throws(FileError) { return try await offPool { () throws(FileError) in try change(check) } } catch {
             throw BackupError("\(error)", hint: "Set backup.work_dir to a directory that PostgreSQL's user can write.")
         }
     }

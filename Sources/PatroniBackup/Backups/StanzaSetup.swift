@@ -32,6 +32,8 @@ package struct MemberBackupCheck: Sendable, Hashable, Codable {
     package var isApplied: Bool
     /// Whether the member has a passphrase. Nil with an operator's own configuration, and from an earlier release.
     package var isEncrypted: Bool?
+    /// Whether the stanza has an owner. Nil from an earlier release.
+    package var isManaged: Bool?
     /// Nil from an earlier release.
     package var archiving: Archiving?
 
@@ -39,7 +41,7 @@ package struct MemberBackupCheck: Sendable, Hashable, Codable {
     package struct Archiving: Sendable, Hashable, Codable {
         /// The `archive_command` that the agent derives from the `backup` settings, or nil if that parameter is configured.
         package var derivedCommand: String?
-        /// Whether the pgBackRest configuration is in place, and archiving is not suspended.
+        /// Whether the pgBackRest configuration is in place.
         package var isReady: Bool
 
         private enum CodingKeys: String, CodingKey { case derivedCommand = "derived_command", isReady = "ready" }
@@ -50,6 +52,7 @@ package struct MemberBackupCheck: Sendable, Hashable, Codable {
         case isArchiveModeOn = "archive_mode"
         case isApplied = "applied"
         case isEncrypted = "encrypted"
+        case isManaged = "managed"
         case archiving
     }
 }
@@ -90,16 +93,18 @@ struct StanzaSetup: Sendable {
         }
         let command = try await member.postgres.query("SHOW archive_command").first?[0]
         let isOn = command != "(disabled)"
-        let usesCommand = !isOn || (member.backup.archiveCommand ?? command) == command
-        let ownership = StanzaOwnership(stanza: try MemberStanza(stanza.settings, of: member), id: ownerID)
+        let usesCommand =
+            !isOn || (member.backup.archiveCommand.map(member.backup.addingOwnerCheck) ?? command) == command
+        let live = try MemberStanza(stanza.settings, of: member)
         return MemberBackupCheck(
             stanzaIdentity: identity, isArchiveModeOn: isOn,
             isApplied: member.backup.shared == stanza.settings && usesCommand
-                && (stanza.configuration == nil || member.backup.ownerID == ownerID),
+                && (!stanza.isManaged || member.backup.ownerID == ownerID),
             isEncrypted: stanza.configuration.map { _ in member.backup.credentials.passphrase != nil },
+            isManaged: stanza.isManaged,
             archiving: .init(
                 derivedCommand: member.backup.isArchiveCommandConfigured ? nil : member.backup.archiveCommand,
-                isReady: await offPool { ownership.allowsArchiving }))
+                isReady: await offPool { live.hasFiles }))
     }
 
     /// Creates the stanza unless it exists, and claims it. This member must be the primary.
@@ -134,25 +139,23 @@ struct StanzaSetup: Sendable {
         let primary = try await PrimaryState(of: member.postgres)
         let isUpgraded = try await stanza.needsUpgrade(database, for: primary)
         let (current, proposed) = (member.backup.shared, stanza.settings)
-        if proposed.repository == nil { return }
+        guard stanza.isManaged else { return }
         let owner = try await StanzaOwnership(stanza: stanza, id: ownerID).recordedOwner(of: database)
         let isInUse =
             current?.repository == proposed.repository && current?.stanza == proposed.stanza
             && member.backup.ownerID != BackupSettings.unverifiedOwnerID
         if isInUse, owner == nil || owner?.id == ownerID { return }
-        let lineage = primary.lineage
+        // The operator's own configuration has been archiving into this stanza.
+        if current == nil, proposed.repository == nil, owner == nil { return }
         let archive = try await stanza.pgBackRest.archivedWAL(of: database)
         if !takesOver, owner.map({ $0.id != ownerID }) ?? !archive.segments.isEmpty {
             throw .stanzaHasOtherOwner(proposed.stanza, owner: owner?.cluster)
         }
-        // The primary can have completed more segments since it was queried.
-        let end = try await PrimaryState(of: member.postgres).currentSegment
-        guard !isUpgraded, let newest = archive.segments.highest,
-            newest.timeline > lineage.timeline
-                || newest.timeline == lineage.timeline && lineage.number(of: newest) >= end
-        else { return }
+        let continuity = ArchiveContinuity(
+            stanza: stanza, database: database, archive: archive, primary: try await PrimaryState(of: member.postgres))
+        guard !isUpgraded, let file = try await continuity.conflictingFile() else { return }
         throw BackupError(
-            "stanza \"\(proposed.stanza)\" holds WAL of another copy of this database (segment \(newest))",
+            "stanza \"\(proposed.stanza)\" holds WAL of another copy of this database (file \(file))",
             hint: "Use another repository path or stanza name.")
     }
 
@@ -170,10 +173,11 @@ struct StanzaSetup: Sendable {
         let inFiles = files.map {
             (name: $0["name"] ?? "", value: $0["setting"] ?? "", place: "\"\($0["sourcefile"] ?? "")\"")
         }
+        let addCheck = member.backup.addingOwnerCheck
         for (name, value, place) in configured + inFiles {
             let isConflict =
                 switch name {
-                case "archive_command": value != member.backup.archiveCommand
+                case "archive_command": addCheck(value) != member.backup.archiveCommand.map(addCheck)
                 case "archive_library": true
                 case "archive_mode": Tags.parseBoolean(.string(value)) == false
                 default: false

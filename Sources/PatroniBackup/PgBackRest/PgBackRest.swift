@@ -41,7 +41,7 @@ package struct PgBackRest: Sendable, Hashable {
         self.init(stanza: shared.stanza, configurationFile: shared.repository.map { _ in member.configurationFile })
     }
 
-    private var commandLine: [String] {
+    var commandLine: [String] {
         ["pgbackrest"] + (configurationFile.map { ["--config=\($0)"] } ?? []) + ["--stanza=\(stanza)"]
     }
 

@@ -30,14 +30,13 @@ struct RebuildRepository: Sendable {
         // Asynchronous mode works only for PostgreSQL's own requests.
         pgBackRest = stanza.pgBackRest.archivingSynchronously
         stanza.pgBackRest.environment = PgBackRest.failFastEnvironment
-        let ownership = StanzaOwnership(stanza: stanza, id: member.ownerID)
-        try await ownership.writeConfigurationFile()
+        try await stanza.writeConfigurationFile()
         let info = try await stanza.pgBackRest.info()
         database = try stanza.currentDatabase(in: info)
         guard database.systemIdentifier == source.systemIdentifier.text else {
             throw .foreignStanza(settings.stanza, database)
         }
-        try await ownership.verify(database)
+        try await StanzaOwnership(stanza: stanza, id: member.ownerID).verify(database)
         let lineage = WALLineage(timeline: source.timeline, history: source.history, segmentSize: source.segmentSize)
         backups = info.backups(of: database).filter { lineage.contains($0.stopSegment) }
         (self.lineage, dataDirectory, self.stanza) = (lineage, server.settings.dataDirectory, stanza)

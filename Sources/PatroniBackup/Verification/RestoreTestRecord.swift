@@ -59,7 +59,7 @@ extension MemberStanza {
         change(&record)
         record.failedBackups?.formIntersection(info.backups.map(\.label))
         guard record != stored, let json = try? JSON(encoding: record) else { return }
-        try await pgBackRest.write(json, to: .restoreTest, workDirectory: workDirectory)
+        try await writer.write(json, to: .restoreTest, workDirectory: workDirectory)
     }
 }
 

@@ -8,6 +8,8 @@ package struct StoredKey: Sendable, Hashable {
     package var version: KeyVersion
     /// The lease or session that the key is attached to.
     package var session: String?
+    /// See ``StoredConfiguration/objectID``.
+    package var objectID: String?
 
     package init(value: String, version: KeyVersion, session: String? = nil) {
         self.value = value
@@ -144,6 +146,7 @@ package struct IncrementalClusterParser: Sendable {
         do throws(JSONError) {
             if let values = try StoredConfiguration.values(of: stored.value) {
                 cluster.configuration = StoredConfiguration(values: values, version: stored.version)
+                cluster.configuration?.objectID = stored.objectID
             } else {
                 warnings[ClusterKey.configuration] =
                     "the config key is not a JSON object; keeping the last valid dynamic configuration"

@@ -45,8 +45,10 @@ package enum InitializeKey: Sendable, Hashable, Codable {
 package struct StoredConfiguration: Sendable, Hashable, Codable {
     package var values: JSONObject
     package var version: KeyVersion
+    /// The UID of the Kubernetes object that holds the configuration. A restored copy of that object has another UID.
+    package var objectID: String?
 
-    private enum CodingKeys: String, CodingKey { case values, version }
+    private enum CodingKeys: String, CodingKey { case values, version, objectID }
 
     package init(values: JSONObject, version: KeyVersion) {
         self.values = values

@@ -22,12 +22,6 @@ package struct BackupSettings: Sendable, Hashable {
     /// The time between scheduled restore tests in days. Zero disables them.
     package var verifyEveryDays = 0
 
-    /// The key of the dynamic configuration that identifies the cluster as the owner of its stanza. It is outside the
-    /// `backup` section, so that it remains when backups are turned off.
-    package static let ownerKey = "backup_owner"
-    /// Replaces the ID in a saved dynamic configuration for which the member has no ``OwnershipProof``. It owns no stanza.
-    package static let unverifiedOwnerID = "unverified-copy"
-
     package init(repository: BackupRepository?, stanza: String) {
         (self.repository, self.stanza) = (repository, stanza)
     }
@@ -49,8 +43,6 @@ package struct BackupSettings: Sendable, Hashable {
         verifyEveryDays = reader.integer("backup.verify_every_days") ?? verifyEveryDays
         maximumAgeHours = reader.integer("backup.max_age_hours") ?? (intervalHours == 0 ? 24 : intervalHours) + 6
     }
-
-    package static func makeOwnerID() -> String { "cluster-" + String(SystemInfo.randomNumber, radix: 16) }
 
     /// Returns the cluster name. Each Citus group is a separate database, so it gets its own stanza.
     package static func defaultStanza(for cluster: ClusterID) -> String {
@@ -147,11 +139,31 @@ package struct MemberBackupSettings: Sendable, Hashable {
     /// The pgBackRest configuration file that the agent writes.
     package var configurationFile: FilePath { workDirectory.appending("pgbackrest.conf") }
 
-    /// The `archive_command` for the repository, or nil if the agent does not manage archiving.
+    /// Whether the agents maintain the stanza, which then has an owner.
+    package var isManaged: Bool { shared.map { $0.repository != nil || managesStanza } ?? false }
+
+    /// The script through which everything is written to a managed stanza. Its name contains the stanza, so that it is
+    /// missing after a change of that setting.
+    package static func ownerCheckFile(for stanza: String, in workDirectory: FilePath) -> FilePath {
+        workDirectory.appending("\(ownerCheckPrefix)\(stanza).sh")
+    }
+
+    package static let ownerCheckPrefix = "if-owner-of-"
+    /// The script's exit status if the stanza belongs to another cluster. pgBackRest does not use it.
+    package static let otherOwnerStatus: Int32 = 3
+
+    /// The `archive_command` for the repository without the owner check, or nil if the agent does not manage archiving.
     package var archiveCommand: String? {
         guard let shared, shared.repository != nil else { return nil }
         return Self.walCommand(["pgbackrest", "--config=\(configurationFile)", "--stanza=\(shared.stanza)"])
             + " archive-push \"%p\""
+    }
+
+    /// Returns the command that PostgreSQL runs for an `archive_command`. Other programs than pgBackRest are not checked.
+    package func addingOwnerCheck(to command: String) -> String {
+        guard let shared, isManaged, command.hasPrefix("pgbackrest ") else { return command }
+        return Self.walCommand(["sh", Self.ownerCheckFile(for: shared.stanza, in: workDirectory).string]) + " "
+            + command
     }
 
     /// Quotes `words` for `archive_command` or `restore_command`, which PostgreSQL expands and passes to a shell.
@@ -167,9 +179,14 @@ package struct MemberBackupSettings: Sendable, Hashable {
     /// `restore_command` is not set. PostgreSQL runs it several times during a promotion, so an unreachable repository
     /// would delay every failover.
     mutating func addArchiveParameters(to parameters: inout JSONObject) {
-        guard let archiveCommand else { return }
-        isArchiveCommandConfigured = parameters.keys.contains { $0.lowercased() == "archive_command" }
-        Self.addArchiveParameters(for: archiveCommand, to: &parameters)
+        func isCommand(_ name: String) -> Bool { name.lowercased() == "archive_command" }
+        if let archiveCommand {
+            isArchiveCommandConfigured = parameters.keys.contains(where: isCommand)
+            Self.addArchiveParameters(for: archiveCommand, to: &parameters)
+        }
+        for name in parameters.keys.filter(isCommand) {
+            if let command = parameters[name]?.string { parameters[name] = .string(addingOwnerCheck(to: command)) }
+        }
     }
 
     package static func addArchiveParameters(for archiveCommand: String, to parameters: inout JSONObject) {

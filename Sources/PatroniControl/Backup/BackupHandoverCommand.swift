@@ -57,7 +57,7 @@ struct BackupHandoverCommand: ControlCommand {
         try await BackupSetupCommand.requireAllMembers(view, session)
         let proposal = StanzaProposal(
             dynamic["backup"]?.object ?? [:],
-            ownerID: dynamic[BackupSettings.ownerKey]?.string ?? BackupSettings.unverifiedOwnerID, takesOver: false)
+            ownerID: view.cluster.configuration?.backupOwnerID ?? BackupSettings.unverifiedOwnerID, takesOver: false)
         var commands: [(member: MemberName, text: String)] = []
         for (name, check) in try await BackupSetupCommand.checkOnce(proposal, on: view, session).sorted(by: {
             $0.key < $1.key

@@ -33,7 +33,7 @@ struct BackupSetupCommand: ControlCommand {
     @Option(help: "Days between full backups (default: 7)") var fullEveryDays: Int?
     @Option(help: "Recovery window in days (default: 14)") var keepDays: Int?
     @Option(help: "Days between restore tests, or 0 for none (default: 0)") var verifyEveryDays: Int?
-    @Flag(help: "Use the stanza even if it belongs to another cluster. That cluster must have stopped archiving")
+    @Flag(help: "Use the stanza even if it belongs to another cluster, which can then no longer archive WAL")
     var takeOver = false
     @OptionGroup var force: ForceOption
 
@@ -53,9 +53,10 @@ struct BackupSetupCommand: ControlCommand {
         }
         let leader = try view.leaderForBackup()
         try await Self.requireAllMembers(view, session)
-        let storedID = view.cluster.configuration?.values[BackupSettings.ownerKey]?.string
-            .flatMap { $0 == BackupSettings.unverifiedOwnerID ? nil : $0 }
-        let proposal = StanzaProposal(section, ownerID: storedID ?? BackupSettings.makeOwnerID(), takesOver: takeOver)
+        let stored = view.cluster.configuration
+        let storedID = stored?.backupOwnerID.flatMap { $0 == BackupSettings.unverifiedOwnerID ? nil : $0 }
+        let proposal = StanzaProposal(
+            section, ownerID: storedID ?? BackupSettings.makeOwnerID(for: stored), takesOver: takeOver)
         let checks = try await Self.check(proposal, on: view, session)
         let needsRestart = checks.values.contains { !$0.isArchiveModeOn }
         if needsRestart, settings.repository == nil {
@@ -68,19 +69,18 @@ struct BackupSetupCommand: ControlCommand {
         }
         let isNew = checks[leader.name]?.stanzaIdentity == nil
         if !isNew { try Self.requireSameStanza(checks, in: view, settings) }
-        session.terminal.printLine(Self.plan(settings, view, createsStanza: isNew, restarts: needsRestart))
+        let isTakeover = takeOver && !isNew
+        session.terminal.printLine(
+            Self.plan(settings, view, createsStanza: isNew, takesOver: isTakeover, restarts: needsRestart))
         if isNew, checks[leader.name]?.isEncrypted == false {
             session.terminal.printLine("The stanza will not be encrypted, because backup.passphrase is not set.")
         }
-        if takeOver, !isNew {
-            session.terminal.printLine(
-                "WARNING: If the stanza's previous owner is still running, it stops archiving WAL within five minutes.")
-        }
+        if isTakeover { session.terminal.printLine("WARNING: The stanza's previous owner can no longer archive WAL.") }
         if !force.isForced { try await session.terminal.requireConfirmation("Proceed?", else: "Aborting backup setup") }
 
-        if isNew || settings.repository != nil {
-            try await Self.claim(proposal, settings, isNew: isNew, in: view, session)
-        }
+        let hasOwner = checks[leader.name]?.isManaged ?? (settings.repository != nil)
+        if hasOwner { try await Self.storeOwnerID(of: proposal, in: view, session) }
+        if isNew || hasOwner { try await Self.claim(proposal, settings, isNew: isNew, in: view, session) }
         try await Self.store(proposal, in: view, session)
         if needsRestart {
             try await RollingRestart(scope: view.scope, group: view.groupSelection.group, selection: .pending)
@@ -88,7 +88,8 @@ struct BackupSetupCommand: ControlCommand {
         }
         let client = try session.backupClient(of: try await session.refresh(view).leaderForBackup())
         let catalog = try await ControlError.converting { () async throws(BackupError) in
-            try await client.backUp(.ifMissing, report: session.terminal.printLine)
+            // The previous owner's backups were taken from other servers, whose WAL cannot always be compared.
+            try await client.backUp(isTakeover ? .full : .ifMissing, report: session.terminal.printLine)
             return try await client.list()
         }
         session.terminal.write("Backups are set up.\n" + BackupListCommand.ranges(catalog))
@@ -160,7 +161,9 @@ struct BackupSetupCommand: ControlCommand {
             """)
     }
 
-    private static func plan(_ settings: BackupSettings, _ view: ClusterView, createsStanza: Bool, restarts: Bool)
+    private static func plan(
+        _ settings: BackupSettings, _ view: ClusterView, createsStanza: Bool, takesOver: Bool, restarts: Bool
+    )
         -> String
     {
         let place = settings.repository.map { "\($0)" } ?? "your own pgBackRest configuration"
@@ -172,7 +175,7 @@ struct BackupSetupCommand: ControlCommand {
         if restarts {
             steps.append("enable WAL archiving with a rolling RESTART, which also applies other pending settings")
         }
-        steps.append("take a backup now, unless there is a usable one")
+        steps.append(takesOver ? "take a full backup now" : "take a backup now, unless there is a usable one")
         if settings.intervalHours > 0 {
             steps.append(
                 """
@@ -191,13 +194,16 @@ struct BackupSetupCommand: ControlCommand {
     }
 
     /// The ID is stored first, so that an interrupted command is repeated with the same ID.
+    private static func storeOwnerID(of proposal: StanzaProposal, in view: ClusterView, _ session: ControlSession)
+        async throws(ControlError)
+    {
+        try await write(JSON(proposal.ownerID), at: BackupSettings.ownerKey, in: view, session)
+    }
+
     private static func claim(
         _ proposal: StanzaProposal, _ settings: BackupSettings, isNew: Bool, in view: ClusterView,
         _ session: ControlSession
     ) async throws(ControlError) {
-        if settings.repository != nil {
-            try await write(JSON(proposal.ownerID), at: BackupSettings.ownerKey, in: view, session)
-        }
         let client = try session.backupClient(of: try view.leaderForBackup())
         try await ControlError.converting { () async throws(BackupError) in try await client.createStanza(proposal) }
         guard isNew else { return }

@@ -25,6 +25,7 @@ struct KubernetesClusterSnapshot: Sendable {
         }
         copy(configuration, "initialize", as: ClusterKey.initialize)
         copy(configuration, "config", as: ClusterKey.configuration)
+        keys[ClusterKey.configuration]?.objectID = configuration?.uid
         copy(configuration, "history", as: ClusterKey.history)
         copy(configuration, "timeline", as: ClusterKey.timeline)
         for key in [ClusterKey.restore, ClusterKey.upgrade, ClusterKey.operation] {

@@ -33,6 +33,16 @@ package enum Divergence: Sendable, Hashable, Codable {
     /// must be reinitialized, because streaming would mix the two timelines and pg_rewind detects no difference.
     case needsReinit(String)
 
+    /// Whether a replica serves rows that the leader does not have. PostgreSQL streams only if the histories agree, but it
+    /// does not detect two timelines with one ID.
+    package func isConfirmed(on standby: StandbyProgress?) -> Bool {
+        switch self {
+        case .needsReinit: true
+        case .diverged, .rewindFailed: standby?.isStreaming != true
+        case .unchecked, .none, .comparisonFailed: false
+        }
+    }
+
     private enum CodingKeys: String, CodingKey {
         case unchecked, none, diverged, comparisonFailed = "unknown", rewindFailed, needsReinit = "needsCopy"
     }

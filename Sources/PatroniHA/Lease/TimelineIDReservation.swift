@@ -20,7 +20,7 @@ package struct TimelineIDReservation: Sendable, Hashable, Codable {
     ///
     /// - Parameters:
     ///   - wasStandbyCluster: Whether to skip some IDs for use by the former primary site, which has its own DCS and
-    ///     might keep running. That is only a precaution, so it requires a WAL archive that can follow the gap.
+    ///     might keep running. The gap must not end a restore from the WAL archive.
     ///   - unused: This member's previous reservation, if PostgreSQL has not received the request to promote. It is
     ///     repeated unless another promotion has taken place.
     package init(

@@ -27,6 +27,7 @@ package struct StopSupervision: Sendable, Hashable {
         package var isFrozen: Bool
         /// The WAL file that is being archived.
         package var archivingFile: String?
+        package var archiverPID: Int32?
         /// Whether the only server process is a checkpointer that is not writing a checkpoint.
         package var hasOnlyIdleCheckpointer = false
         /// Whether a client session is suspended by SIGSTOP.
@@ -66,6 +67,8 @@ package struct StopSupervision: Sendable, Hashable {
         case wait
         /// Terminate the WAL senders with these PIDs and leave all other processes running.
         case terminateWALSenders([Int32])
+        /// Send SIGTERM to the archiver, which then exits after the current file.
+        case stopArchiver(Int32)
         /// Shut down without a checkpoint. The next start performs crash recovery.
         case stopImmediately(EscalationCause)
         case kill(EscalationCause)
@@ -89,8 +92,10 @@ package struct StopSupervision: Sendable, Hashable {
     package static let resignalInterval: Duration = .seconds(1)
 
     /// How long a shutdown that is not a handover waits for one WAL file to be archived once only the archiver remains.
-    /// PostgreSQL then archives the file at its next start, which it would not do as a replica.
+    /// The file is then archived after the next start.
     package static let archiveTimeout: Duration = .seconds(60)
+    /// How long the archiver continues with its backlog if ``lastFileTimeout`` is set.
+    package static let backlogTimeout: Duration = .seconds(1)
 
     /// When the shutdown was requested.
     package var requestedAt: Moment
@@ -101,6 +106,9 @@ package struct StopSupervision: Sendable, Hashable {
     /// Set for a handover, after which the receivers cannot get the remaining WAL from this server. Only the WAL
     /// senders with these PIDs can then be terminated.
     package var consumers: [Int32: ReplicationConsumer]?
+    /// Set if the shutdown need not wait for all WAL to be archived. It limits the time for which only the archiver remains.
+    package var lastFileTimeout: Duration?
+    private var onlyArchiverSince: Moment?
     private var immediateShutdownSince: Moment?
     private var walSenderProgress: [Int32: WALSenderProgress] = [:]
     private var isShutdownCheckpointWritten = false
@@ -145,6 +153,11 @@ package struct StopSupervision: Sendable, Hashable {
             immediateShutdownSince = now
             return cause == .processesFrozen ? .kill(cause) : .stopImmediately(cause)
         }
+        if lastFileTimeout != nil, let archiver = snapshot.archiverPID, let onlyArchiverSince,
+            now - onlyArchiverSince >= Self.backlogTimeout
+        {
+            return .stopArchiver(archiver)
+        }
         // Keep waiting while clients are disconnecting or the shutdown checkpoint is being written. The duration of the
         // checkpoint depends on the disk.
         if snapshot.clientCount > 0 || snapshot.controlFileState == .shuttingDown || snapshot.areSessionsFenced {
@@ -165,9 +178,9 @@ package struct StopSupervision: Sendable, Hashable {
         // checkpointer.
         if let idleInRecoverySince, now - idleInRecoverySince >= blockageTimeout { return .interruptedCrashRestart }
         // `pg_control` already shows "shut down", so an immediate shutdown causes no crash recovery.
-        guard consumers == nil, isShutdownCheckpointWritten, snapshot.clientCount == 0, snapshot.walSenders.isEmpty,
-            let fileBeingArchived
-        else { return nil }
+        guard let onlyArchiverSince else { return nil }
+        if let lastFileTimeout { return now - onlyArchiverSince >= lastFileTimeout ? .archiveCommandStalled : nil }
+        guard consumers == nil, let fileBeingArchived else { return nil }
         return now - fileBeingArchived.since >= Self.archiveTimeout ? .archiveCommandStalled : nil
     }
 
@@ -179,6 +192,10 @@ package struct StopSupervision: Sendable, Hashable {
             lastShutdownProgressAt = now
         }
         self.isShutdownCheckpointWritten = isShutDown
+        let hasOnlyArchiver =
+            isShutDown && snapshot.clientCount == 0 && snapshot.walSenders.isEmpty
+            && (snapshot.archiverPID != nil || snapshot.archivingFile != nil)
+        onlyArchiverSince = hasOnlyArchiver ? onlyArchiverSince ?? now : nil
         frozenSince = snapshot.isFrozen && !snapshot.areSessionsFenced ? frozenSince ?? now : nil
         clientSuspendedSince =
             snapshot.hasSuspendedClient && !snapshot.areSessionsFenced ? clientSuspendedSince ?? now : nil

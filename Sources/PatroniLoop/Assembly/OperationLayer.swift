@@ -46,7 +46,8 @@ struct OperationLayer {
             replication: ports.server.replication, callbacks: ports.callbacks,
             time: ports.time, log: ports.logger)
         demoter = Demoter(
-            ruleState: state.ruleState, postgres: state.postgres, lease: state.lease,
+            config: state.config, cluster: state.cluster, ruleState: state.ruleState, postgres: state.postgres,
+            lease: state.lease,
             leaseKeeper: leadership.leaseKeeper,
             shutdown: services.shutdown,
             switchover: switchover, postmaster: ports.server.postmaster, archiver: ports.server.archiver,

@@ -8,6 +8,8 @@ import PatroniPorts
 import PatroniSupport
 
 final class Demoter {
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
     private let ruleState: RuleStateHolder
     private let postgres: PostgresStateCache
     private let lease: LeaseStatus
@@ -21,11 +23,14 @@ final class Demoter {
     private let log: Logger
 
     init(
+        config: ActiveConfiguration, cluster: ClusterCache,
         ruleState: RuleStateHolder, postgres: PostgresStateCache, lease: LeaseStatus, leaseKeeper: LeaseKeeper,
         shutdown: ShutdownCoordinator,
         switchover: SwitchoverCoordinator, postmaster: any PostmasterControl, archiver: any WALArchiving,
         callbacks: any RoleCallbacks, time: any TimeSource, log: Logger
     ) {
+        self.config = config
+        self.cluster = cluster
         self.ruleState = ruleState
         self.postgres = postgres
         self.lease = lease
@@ -75,12 +80,24 @@ final class Demoter {
     /// HA-407).
     private func demoteToStandbyCluster(isolation: isolated any Actor = #isolation) async throws(JobFailure) {
         let isArchiving = await archiver.isArchiving(by: now + .seconds(5))
+        let isStreamed = isArchiving ? await isStreamingToOtherSite() : false
+        if isStreamed { postmaster.skipArchiveBacklog() }
         try await shutdown.stopForDemotion(.becomingStandbyCluster(isArchiving: isArchiving))
+        if isStreamed { return log.info("not archiving the last WAL segment, because the other site has streamed it") }
         guard isArchiving else {
             return log.info("Not archiving latest checkpoint WAL file. Archiving is not configured.")
         }
         do throws(JobFailure) {
             try await archiver.archiveShutdownSegment(by: now + .seconds(60))
         } catch { log.error("Failed to archive WAL file with the shutdown checkpoint: \(error)") }
+    }
+
+    /// Both sites can use the same member names, so each member accounts for only one replica.
+    private func isStreamingToOtherSite(isolation: isolated any Actor = #isolation) async -> Bool {
+        guard config.settings.standbyCluster?.hosts != nil, let members = cluster.lastKnown?.members else {
+            return false
+        }
+        let replicas = await archiver.streamingReplicaNames(by: now + .seconds(2))
+        return replicas.count > members.count { $0.name != config.memberName && replicas.contains($0.name.text) }
     }
 }

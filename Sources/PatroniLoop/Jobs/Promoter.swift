@@ -244,7 +244,7 @@ final class Promoter {
     private func reserveNextTimelineID() async -> Promotion.Event {
         var skipsForOtherSite = false
         if ruleState.role == .standbyLeader {
-            skipsForOtherSite = await archiver.canArchiveSkippedTimelines(by: now + .seconds(2))
+            skipsForOtherSite = await archiver.canSkipTimelines(by: now + .seconds(2))
         }
         var state = cluster.current
         for _ in 0..<3 {

@@ -171,7 +171,10 @@ final class ShutdownCoordinator {
                 await sleepEvenIfCancelled(for: delay)
                 event = .timedOut
             case .readMembers: event = .membersRead(try? await dcs.readLatestCluster(by: now + .seconds(2)).members)
-            case .releaseLock(let position): event = .lockReleased(await leaseKeeper.release(lastLSN: position))
+            case .releaseLock(let position):
+                // The successor has all WAL, and might need this server as its synchronous standby.
+                if !observation.isAgentShuttingDown { postmaster.skipArchiveBacklog() }
+                event = .lockReleased(await leaseKeeper.release(lastLSN: position))
             case .writeLastLSNToDCS(let position):
                 // After the lease, the key might hold the LSN of another leader.
                 if lease.isValid {

@@ -114,6 +114,7 @@ final class StatusBoard {
         snapshot.slotProblems = server.slotProblems
         snapshot.backupReplay = server.backupReplay
         snapshot.sealedFailoverCounts = sealedFailoverCounts
+        snapshot.hasDiverged = ruleState.current.divergence.isConfirmed(on: server.status.running?.standby)
         // Add the unresponsive members to this leader's entry directly, because its member key in the cached cluster
         // state is up to two cycles old.
         if let names = heartbeatFailures.persistentlyFailingMembers,

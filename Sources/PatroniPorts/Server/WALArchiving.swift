@@ -6,9 +6,10 @@ import PatroniSupport
 package protocol WALArchiving: Sendable {
     /// Returns whether `archive_mode` is enabled and `archive_command` is set.
     func isArchiving(by deadline: Moment) async -> Bool
-    /// Returns whether the WAL archive is known to receive the history files of skipped timeline IDs. That requires an
-    /// `archive_command` that stores files, and no client such as `pg_receivewal`.
-    func canArchiveSkippedTimelines(by deadline: Moment) async -> Bool
+    /// Returns false if a WAL archive might be written by `pg_receivewal`, which gets no history file for a skipped ID.
+    func canSkipTimelines(by deadline: Moment) async -> Bool
+    /// Returns the application names of the physical replicas that stream from this server.
+    func streamingReplicaNames(by deadline: Moment) async -> [String]
     /// Returns whether `restore_command` reports a missing file by the deadline. The result is true if there is no such command.
     func isArchiveResponsive(by deadline: Moment) async -> Bool
     /// Makes the primary complete its current WAL segment, so that the segment is archived.

@@ -22,6 +22,8 @@ package struct DesiredConfiguration: Sendable, Hashable {
     /// Whether `hot_standby_feedback` is forced on. Logical slots require it on this node and on its upstream
     /// (CFG-252).
     var enforcesHotStandbyFeedback = false
+    /// Whether `wal_keep_size` is lifted for an ``ArchiveBacklog``.
+    var keepsAllWAL = false
     /// Whether the signal files and postgresql.auto.conf are left unchanged, because the restored backup has its own
     /// recovery settings (HA-060).
     var keepsExistingRecoverySettings = false
@@ -90,6 +92,7 @@ package struct ServerConfiguration: Sendable {
     package func text(_ desired: DesiredConfiguration) -> (text: String, warnings: [String]) {
         var parameters = desired.parameters.filter { !ParameterRules.isRecoverySetting($0) }
         if desired.enforcesHotStandbyFeedback { parameters["hot_standby_feedback"] = "on" }
+        if desired.keepsAllWAL { parameters["wal_keep_size"] = ArchiveBacklog.unlimitedKeepSize }
         let include = server.settings.customConfigurationFile?.string ?? files.baseConfigurationFile.fileName
         var text = ConfigurationText.header + "include \(ConfigurationText.quoted(include))\n\n"
         var warnings: [String] = []

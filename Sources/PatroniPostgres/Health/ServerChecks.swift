@@ -58,17 +58,22 @@ struct ServerChecks: Sendable {
     private static let archiveQuery = """
         SELECT (SELECT last_failed_time > coalesce(last_archived_time, '-infinity') FROM pg_stat_archiver) AS is_failing,
          count(*) AS pending, min(modification) < now() - interval '5 min' AS is_overdue,
+         bool_or(current_setting('archive_mode') = 'on' AND pg_is_in_recovery()) AS is_backlog,
          extract(epoch FROM now() - greatest(min(modification), pg_postmaster_start_time(),
           (SELECT last_archived_time FROM pg_stat_archiver)))::bigint AS idle_seconds
         FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready' AND (current_setting('archive_mode') = 'always'
-         OR current_setting('archive_mode') = 'on' AND NOT pg_is_in_recovery())
+         OR current_setting('archive_mode') = 'on'
+          AND (NOT pg_is_in_recovery() OR current_setting('wal_keep_size') = '\(ArchiveBacklog.unlimitedKeepSize)MB'))
         """
 
     private func archivingProblem(in row: SQLRow) -> ClusterProblem? {
         guard let pending = row.int("pending"), pending > 0 else { return nil }
         let idle = Duration.seconds(row.int("idle_seconds") ?? 0)
         let state: String
-        if row.bool("is_failing") {
+        if row.bool("is_backlog") {
+            if idle < .seconds(20) { return nil }
+            state = "has not caught up since the member was the primary"
+        } else if row.bool("is_failing") {
             state = "is failing"
         } else if idle >= .seconds(pending > 2 ? 10 : 60) {
             state = "has made no progress for \(idle.roundedDescription)"

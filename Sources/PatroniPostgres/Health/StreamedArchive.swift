@@ -20,6 +20,16 @@ enum StreamedArchive {
          AND NOT EXISTS (SELECT FROM pg_catalog.pg_replication_slots WHERE active_pid = r.pid AND temporary)
         """
 
+    /// Selects what shows whether a standby cluster has such an archive. Its client might have streamed from the other
+    /// site. Only its role is then visible, as a replication role other than `memberRole`.
+    static func evidenceQuery(memberRole: String) -> String {
+        """
+        SELECT EXISTS (\(clientsQuery)) AS is_streaming, pg_catalog.current_setting('archive_command') AS command,
+         EXISTS (SELECT FROM pg_catalog.pg_roles WHERE rolreplication AND rolcanlogin AND NOT rolsuper
+          AND rolname <> \(SQLQuoting.literal(memberRole))) AS has_other_role
+        """
+    }
+
     private static let placeholdersQuery = """
         SELECT name, pg_catalog.current_setting('\(confirmationParameter)', true) AS confirmed
         FROM pg_catalog.pg_ls_waldir() WHERE CASE WHEN name ~ '^[0-9A-F]{8}[.]history$'

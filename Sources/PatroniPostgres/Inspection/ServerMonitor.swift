@@ -111,7 +111,7 @@ final class ServerMonitor {
                 await configuration.recordRunningAsPrimary()
             }
         }
-        archiver.archiveHistoryFilesIfNeeded(for: status.running)
+        archiver.record(status.running)
         rebuilder.fetchMissingWALIfNeeded(for: status)
         health.record(status, reloadedAt: await connections.statusInspector.lastReloadTime)
         source.record(status, directory: directory)

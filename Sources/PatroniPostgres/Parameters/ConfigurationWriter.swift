@@ -237,6 +237,7 @@ package final class ConfigurationWriter {
         }
         desired.enforcesHotStandbyFeedback = enforcesHotStandbyFeedback == true
         let recovery = desired.recovery
+        if recovery != nil { desired.keepsAllWAL = await offPool { ArchiveBacklog.exists(in: server.files) } }
         if !confirmsDemotion { desired.recovery?.isStandbyLeader = false }
         expectedText = nil
         do throws(FileError) {

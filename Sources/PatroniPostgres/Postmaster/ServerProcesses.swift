@@ -29,6 +29,7 @@ struct ServerProcess: Sendable, Hashable {
 
     var isWALReceiver: Bool { isBackgroundProcess("walreceiver") }
     var isCheckpointer: Bool { isBackgroundProcess("checkpointer") }
+    var isArchiver: Bool { isBackgroundProcess("archiver") }
     var isStartupProcess: Bool { isBackgroundProcess("startup") }
     fileprivate var isWriter: Bool { ["walwriter", "background writer"].contains(where: isBackgroundProcess) }
     var isWALSender: Bool { typeAndActivity?.hasPrefix("walsender ") == true }
@@ -113,6 +114,7 @@ extension Postmaster {
             walSenders: children.filter(\.isWALSender).map { .init(pid: $0.pid, sentLSN: $0.sentLSN) },
             isFrozen: isFrozen || server.contains(where: \.isSuspended),
             archivingFile: server.lazy.compactMap(\.fileBeingArchived).first)
+        snapshot.archiverPID = children.first(where: \.isArchiver)?.pid
         snapshot.hasSuspendedClient = children.contains { $0.isClientBackend && $0.isSuspended }
         snapshot.hasOnlyIdleCheckpointer = await offPool {
             children.relevantToShutdown.map(\.isIdleCheckpointer) == [true]

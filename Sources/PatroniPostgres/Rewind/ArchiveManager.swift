@@ -15,6 +15,7 @@ final class ArchiveManager {
     private let connections: ServerConnections
     private let time: any TimeSource
     private let log: Logger
+    private let backlog: ArchiveBacklog
 
     /// The background task that archives timeline history files, with the postmaster PID and timeline for which it was
     /// started.
@@ -26,11 +27,18 @@ final class ArchiveManager {
         connections = base.connections
         time = base.time
         log = base.log
+        backlog = ArchiveBacklog(base)
+    }
+
+    /// Starts the background work that the observed server needs.
+    func record(_ running: RunningServer?) {
+        archiveHistoryFilesIfNeeded(for: running)
+        backlog.record(running)
     }
 
     /// Archives missing timeline history files in the background, once for each postmaster and timeline of a primary.
     /// It does not matter whether the agent promoted the primary or found it already running.
-    func archiveHistoryFilesIfNeeded(for running: RunningServer?) {
+    private func archiveHistoryFilesIfNeeded(for running: RunningServer?) {
         guard let running, let postmaster = tracker.postmaster else { return }
         guard running.isPrimary, let timeline = running.timeline, timeline > Timeline(1) else {
             historyArchivingTask?.task.cancel()
@@ -62,17 +70,23 @@ final class ArchiveManager {
         return await values.archiveCommand(by: deadline) != nil
     }
 
-    func canArchiveSkippedTimelines(by deadline: Moment) async -> Bool {
+    func canSkipTimelines(by deadline: Moment) async -> Bool {
+        let login = connections.settings.localConnection(.patroni)
+        let sql = StreamedArchive.evidenceQuery(memberRole: instance.settings.replication.username)
+        let row = try? await SQLConnection.queryOnce(login, sql, by: deadline, time: time).first
+        guard let row, !row.bool("is_streaming") else { return false }
+        // A command that uses neither the path nor the name of the file, such as `/bin/true`, cannot store it.
+        if ["%p", "%f"].contains(where: (row["command"] ?? "").contains) { return true }
+        return !row.bool("has_other_role")
+    }
+
+    func streamingReplicaNames(by deadline: Moment) async -> [String] {
         let sql = """
-            SELECT pg_catalog.current_setting('archive_command')
-            WHERE pg_catalog.current_setting('archive_mode') <> 'off' AND NOT EXISTS (\(StreamedArchive.clientsQuery))
+            SELECT application_name FROM pg_catalog.pg_stat_replication JOIN pg_catalog.pg_stat_activity
+             USING (pid, application_name) WHERE datid IS NULL AND replay_lsn IS NOT NULL
             """
         let login = connections.settings.localConnection(.patroni)
-        guard let command = try? await SQLConnection.queryOnce(login, sql, by: deadline, time: time).first?[0] else {
-            return false
-        }
-        // A command that uses neither the path nor the name of the file, such as `/bin/true`, cannot store it.
-        return command.contains("%p") || command.contains("%f")
+        return (try? await SQLConnection.queryOnce(login, sql, by: deadline, time: time))?.compactMap { $0[0] } ?? []
     }
 
     func isArchiveResponsive(by deadline: Moment) async -> Bool {

@@ -14,7 +14,8 @@ struct OfflineWALArchiver: Sendable {
 
     /// The time allowed for archiving one file, before the extension for its size. A working archive needs less for a
     /// segment of the default size.
-    var baseTimeout: Duration = .seconds(20)
+    static let workingArchiveTimeout = Duration.seconds(20)
+    var baseTimeout = Self.workingArchiveTimeout
     /// The slowest accepted transfer rate in bytes per second. The timeout is extended in proportion to the file size.
     private static let minimumBytesPerSecond = 4 << 20
 
@@ -123,7 +124,7 @@ struct OfflineWALArchiver: Sendable {
         text.allSatisfy { $0.isHexDigit && !$0.isLowercase }
     }
 
-    private func markDone(_ file: String) async {
+    func markDone(_ file: String) async {
         let (files, logger) = (files, logger)
         await offPool { () -> Void in
             let mark = files.archiveStatusDirectory.appending(file)

@@ -74,6 +74,7 @@ struct PostmasterController {
     }
 
     func start(_ start: StartupRole, timeout: Duration) async throws(JobFailure) {
+        shutdown.setSkipsArchiveBacklog(false)
         try await launcher.start(as: start, timeout: timeout)
     }
 
@@ -84,6 +85,8 @@ struct PostmasterController {
     func stopKeepingWALSenders(of members: [MemberName], requestBy requestDeadline: Moment?) async throws(JobFailure) {
         try await stop(.fast, by: nil, requestBy: requestDeadline, keepingWALSendersOf: members)
     }
+
+    nonisolated func skipArchiveBacklog() { shutdown.setSkipsArchiveBacklog(true) }
 
     func isFenced() async -> Bool { await tracker.postmaster?.isFenced() ?? false }
 
@@ -125,6 +128,7 @@ struct PostmasterController {
     )
         async throws(JobFailure)
     {
+        defer { shutdown.setSkipsArchiveBacklog(false) }
         await adoptRunningServer(by: time.now + .seconds(2))
         guard let postmaster = tracker.postmaster else {
             if let error = tracker.postmasterLookupError { throw JobFailure("could not stop PostgreSQL: \(error)") }

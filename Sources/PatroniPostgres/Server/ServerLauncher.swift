@@ -77,6 +77,9 @@ struct ServerLauncher {
         if recovery != nil, !report.isEmpty {
             let lines = Dictionary(report.map { ($0.label, $0.value) }, uniquingKeysWith: { $1 })
             (parameters, pending) = ServerParameters.raisedToPrimaryValues(parameters, controlData: lines)
+            if lines["Database cluster state"] == "shut down" {
+                await ArchiveBacklog.keepIfNeeded(in: server.files, binaries: instance.binaries, log: log)
+            }
         }
         await lostWAL.serverWillStart(server, asReplica: recovery != nil)
         parameters = await raiseParametersForExistingSlots(parameters, pendingRestart: &pending)

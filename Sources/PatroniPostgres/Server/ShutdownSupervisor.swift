@@ -7,6 +7,7 @@ import PatroniHA
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import Synchronization
 
 /// Escalates from the requested shutdown mode to an immediate shutdown, and from there to SIGKILL.
 @PostgresActor
@@ -22,6 +23,7 @@ final class ShutdownSupervisor {
 
     /// The postmaster whose sessions ``suspendSessions(of:)`` has suspended.
     private var fencedServer: Postmaster?
+    private nonisolated let skipsArchiveBacklog = Mutex(false)
 
     private let instance: LocalInstance
     private let time: any TimeSource
@@ -48,6 +50,17 @@ final class ShutdownSupervisor {
             await Result.of { () async throws(JobFailure) in try await waitForExit(of: server, mode, by: deadline) }
         }
         try await wait.value.get()
+    }
+
+    /// Implements ``PostmasterControl/skipArchiveBacklog()``.
+    nonisolated func setSkipsArchiveBacklog(_ isSkipped: Bool) { skipsArchiveBacklog.withLock { $0 = isSkipped } }
+
+    /// pgBackRest stores a file atomically. Another command might leave a part of the file in the archive, so it gets
+    /// more time than a working archive needs.
+    private var lastFileTimeout: Duration? {
+        guard skipsArchiveBacklog.withLock({ $0 }) else { return nil }
+        let command = instance.settings.parameters["archive_command"]?.string ?? ""
+        return command.contains("pgbackrest ") ? .seconds(2) : OfflineWALArchiver.workingArchiveTimeout
     }
 
     /// Implements ``PostmasterControl/suspendSessions()``.
@@ -124,8 +137,13 @@ final class ShutdownSupervisor {
                 slownessWarningDue = time.now + .seconds(300)
                 await logSlowShutdown(of: server)
             }
+            supervision.lastFileTimeout = lastFileTimeout
             switch supervision.nextStep(for: snapshot, at: time.now) {
             case .wait: break
+            case .stopArchiver(let pid): await server.terminateChildren([pid])
+            case .stopImmediately(.archiveCommandStalled):
+                log.warning("terminating archive_command, which blocks the shutdown; the WAL will be archived later")
+                return try await shutDown(server, .immediate, by: deadline)
             case .terminateWALSenders(let senders):
                 await logTermination(of: senders, in: server, consumers: consumers)
                 await server.terminateChildren(senders)

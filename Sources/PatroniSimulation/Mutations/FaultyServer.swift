@@ -170,6 +170,7 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
     func checkpoint(by deadline: Moment) async throws(JobFailure) { try await inner.checkpoint(by: deadline) }
     func terminateWALSenders(of members: [MemberName]) async { await inner.terminateWALSenders(of: members) }
     func isShutdownWaitingForSessions() async -> Bool { await inner.isShutdownWaitingForSessions() }
+    nonisolated func skipArchiveBacklog() { inner.skipArchiveBacklog() }
     func waitForExit() async { await inner.waitForExit() }
     func suspendSessions() async -> Bool { await inner.suspendSessions() }
     func resumeSessions() async { await inner.resumeSessions() }

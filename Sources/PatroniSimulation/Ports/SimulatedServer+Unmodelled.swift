@@ -10,7 +10,9 @@ extension SimulatedServer {
     func checkHealth(members: [MemberName], _ freshness: Freshness) async -> MemberHealth { MemberHealth() }
     func probeWrite(_ kind: WriteProbeKind, by deadline: Moment) async -> WriteReport? { nil }
     func isArchiving(by deadline: Moment) async -> Bool { false }
-    func canArchiveSkippedTimelines(by deadline: Moment) async -> Bool { true }
+    func canSkipTimelines(by deadline: Moment) async -> Bool { true }
+    func streamingReplicaNames(by deadline: Moment) async -> [String] { [] }
+    nonisolated func skipArchiveBacklog() {}
     func switchWALSegment(by deadline: Moment) async {}
     func archiveShutdownSegment(by deadline: Moment) async throws(JobFailure) {}
     func checkLiveness(by deadline: Moment) async -> PrimaryLiveness { .noSignOfLife }

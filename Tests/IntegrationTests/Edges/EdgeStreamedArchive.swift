@@ -24,11 +24,11 @@ extension IntegrationTests {
         }
 
         @Test(arguments: [
-            ("archive_mode: 'off'", false, 2), ("archive_mode: 'on', archive_command: /bin/true", false, 2),
+            ("archive_mode: 'off'", false, 12), ("archive_mode: 'off'", true, 2),
             ("archive_mode: 'on', archive_command: 'cp %p ../%f'", true, 2),
             ("archive_mode: 'on', archive_command: 'cp %p ../%f'", false, 12),
         ])
-        func `a standby cluster skips IDs only if its archive can follow`(
+        func `a standby cluster skips IDs unless its archive is streamed`(
             parameters: String, isStreamed: Bool, timeline: Int
         ) async throws {
             let ours = try await Lab.shared.value.ours
