@@ -15,6 +15,11 @@ PAGE = 'standby-clusters.md'
 def create(site):
     """Return the primary cluster, the standby cluster and the page, whose first procedure has run."""
     first, _ = cluster(site, 3)
+    return first, *add_standby_cluster(site, first)
+
+
+def add_standby_cluster(site, first):
+    """Run the page's first procedure for the cluster `first`. Return the standby cluster and the page."""
     second = [site.machine(f'dr{n}', 10 + n) for n in (1, 2, 3)]
     healthy(first, first)
     page = Page(PAGE, first + second)
@@ -27,7 +32,7 @@ def create(site):
         copy_file(second[0], '/etc/patroni/tls/ca.crt', machine, '/etc/patroni/tls/other-site-ca.crt')
     page.run(6)
     wait_for_replication(first, second)
-    return first, second, page
+    return second, page
 
 
 def running(machines):
