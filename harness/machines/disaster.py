@@ -6,7 +6,7 @@ import contextlib
 import random
 import shlex
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import datetime
@@ -142,15 +142,15 @@ class Disaster:
         self.site, self.old, self.new, self.page, self.chance = site, old, new, page, chance
         self.failures: list[str] = []
 
-    def run(self, boot_moment: str) -> None:
+    def run(self, boot_moment: str, archive_is_ahead: bool) -> None:
         rebuilds = count_log_lines(self.old + self.new, REBUILD_MESSAGES)
         with contextlib.ExitStack() as old_client:
-            old_writer = old_client.enter_context(ContinuousWriter(self.old, interval=0.1))
+            old_writer = old_client.enter_context(ContinuousWriter(self.old))
             initial = take_snapshot(old_writer, 'before the disaster')
             self.check_restore(self.old, initial)
-            archived = self.lose_site(old_writer)
+            archived = self.lose_site(old_writer, archive_is_ahead)
             self.promote(old_writer)
-            with ContinuousWriter(self.new, interval=0.1) as new_writer:
+            with ContinuousWriter(self.new) as new_writer:
                 expect_restore_elsewhere(self.site, archived)
                 contested = self.take_over(boot_moment, old_writer, new_writer)
                 old_client.close()
@@ -165,18 +165,22 @@ class Disaster:
             shows(node, 'patronictl why', 'No action needed')
         expect(count_log_lines(self.old + self.new, REBUILD_MESSAGES) == rebuilds, 'a member was rebuilt')
 
-    def check_restore(self, nodes: Nodes, snapshot: Snapshot, only_if_listed: bool = False) -> None:
-        """Record a failure and continue, because a restored copy does not affect the later phases."""
+    @contextlib.contextmanager
+    def deferring_failure(self) -> Iterator[None]:
+        """Record the failure of a check that does not affect the later phases, and continue."""
         try:
-            expect_restore(self.chance.choice(nodes), snapshot, only_if_listed)
+            yield
         except Failure as failure:
-            say(f'wrong restore: {failure}')
+            say(f'failed check: {failure}')
             self.failures.append(str(failure))
 
-    def lose_site(self, writer: ContinuousWriter) -> Snapshot:
+    def check_restore(self, nodes: Nodes, snapshot: Snapshot, only_if_listed: bool = False) -> None:
+        with self.deferring_failure():
+            expect_restore(self.chance.choice(nodes), snapshot, only_if_listed)
+
+    def lose_site(self, writer: ContinuousWriter, archive_is_ahead: bool) -> Snapshot:
         """Cut the power after commits that the other site has not received, and return the contents of the archive."""
         leader = current_primary(self.old)
-        archive_is_ahead = self.chance.random() < 0.5
         say(f'the primary site loses power, with an archive that is {"ahead of" if archive_is_ahead else "behind"} the other site')
 
         def disconnect_sites() -> None:
@@ -211,14 +215,13 @@ class Disaster:
             node.boot()
         say('the old site has booted')
 
-    def write_at_old_site(self, writer: ContinuousWriter) -> None:
-        """Wait for a commit at the old site, and make that site try to archive it."""
+    def write_at_old_site(self, writer: ContinuousWriter) -> str:
+        """Wait for a commit at the old site, and return the WAL segment that this site then tries to archive."""
         writer.wait_for_commit(180)
-        switch_wal(current_primary(self.old))
+        return switch_wal(current_primary(self.old))
 
     def take_over(self, boot_moment: str, old_writer: ContinuousWriter, new_writer: ContinuousWriter) -> Snapshot:
         """Return a snapshot of the new site from a time at which both sites accepted writes."""
-        delay = self.chance.uniform(0, 5)
         if boot_moment == 'before':
             self.boot_old_site()
             old_writer.wait_for_commit(180)
@@ -226,25 +229,31 @@ class Disaster:
         if boot_moment == 'before':
             old_writer.wait_for_commit()
             end_archive(current_primary(self.old), 'the old site')
-            time.sleep(delay)
+        # A site needs a few seconds after its boot to have a primary, so a head start makes that coincide with the takeover.
+        head_start = self.chance.uniform(-2, 3)
+        if boot_moment == 'during' and head_start >= 0:
+            self.boot_old_site()
+            time.sleep(head_start)
         say('the new site takes over the stanza')
         process = self.new[0].start(TAKE_OVER)
-        if boot_moment == 'during':
-            time.sleep(delay)
+        if boot_moment == 'during' and head_start < 0:
+            time.sleep(-head_start)
             self.boot_old_site()
         output = process.communicate(timeout=600)[0]
         say(output)
         expect(process.returncode == 0 and 'Taking a full backup' in output, f'the takeover has failed: {output}')
         if boot_moment == 'after':
-            time.sleep(delay)
             self.boot_old_site()
 
-        self.write_at_old_site(old_writer)
+        segment = self.write_at_old_site(old_writer)
         contested = take_snapshot(new_writer, 'while both sites accept writes')
         self.write_at_old_site(old_writer)
         self.check_restore(self.new, contested)
         self.check_restore(self.new, early, only_if_listed=True)
-        expect('No action needed' not in (why := self.old[0].attempt('patronictl why')[1]), f'the old site reports: {why}')
+        waiting = sql(current_primary(self.old), 'SELECT name FROM pg_ls_archive_statusdir()').split()
+        expect(f'{segment}.ready' in waiting, f'the old site has archived {segment} after the takeover')
+        with self.deferring_failure():
+            shows(self.old[0], 'patronictl why', 'belongs to another cluster')
         return contested
 
     def fail_back(self, writer: ContinuousWriter) -> None:
@@ -252,14 +261,14 @@ class Disaster:
         leader = healthy(self.old)
         rewinds = count_log_lines([leader], 'running pg_rewind')
         self.page.run(2)
-        self.page.wait_for(3, 'streaming.*streaming.*streaming', 240)
+        self.page.wait_for(3, 'streaming.*streaming.*streaming', 180)
         wait_for_replication(self.new, self.old)
         expect(count_log_lines([leader], 'running pg_rewind') != rewinds, f'{leader.name} was not rewound')
         writer.verify()
 
     def switch_back(self) -> None:
         say('site switchover')
-        with ContinuousWriter(self.new + self.old, interval=0.1) as writer:
+        with ContinuousWriter(self.new + self.old) as writer:
             before = take_snapshot(writer, 'just before the site switchover')
             switch_over(self.new, self.old)
             between = take_snapshot(writer, 'between the site switchover and its takeover')
@@ -280,7 +289,7 @@ class Disaster:
 
 
 def lose_all_nodes(site: Site, first: Nodes, second: Nodes) -> None:
-    with ContinuousWriter(first, interval=0.1) as writer:
+    with ContinuousWriter(first) as writer:
         archived = end_archive(current_primary(first), 'the cluster that the runbook has restored')
         cut_power([*first, *second])
     nodes = [site.machine(f'pg{n}', n) for n in (1, 2, 3)]
@@ -309,8 +318,9 @@ def disaster(site: Site) -> None:
     with s3.s3_server(site):
         first, second, page = create_sites(site)
         rounds = Disaster(site, first, second, page, chance)
-        for number, boot_moment in enumerate(chance.sample(BOOT_MOMENTS, 2), 1):
+        variants = zip(chance.sample(BOOT_MOMENTS, 2), chance.sample((True, False), 2), strict=True)
+        for number, (boot_moment, archive_is_ahead) in enumerate(variants, 1):
             say(f'round {number}: the old site boots {boot_moment} the takeover')
-            rounds.run(boot_moment)
+            rounds.run(boot_moment, archive_is_ahead)
         lose_all_nodes(site, first, second)
-    expect(not rounds.failures, f'{len(rounds.failures)} restores were wrong:\n' + '\n'.join(rounds.failures))
+    expect(not rounds.failures, f'{len(rounds.failures)} checks have failed:\n' + '\n'.join(rounds.failures))
