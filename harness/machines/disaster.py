@@ -88,14 +88,16 @@ def is_listed(node: Machine, target: str) -> bool:
 
 def expect_restore(node: Machine, snapshot: Snapshot, only_if_listed: bool = False) -> None:
     """Restore a copy on `node`. With `only_if_listed`, a target outside the recoverable ranges can be refused, but not be wrong."""
+    delete = f'patronictl restore --delete-copy --member {node.name} --force'
     status, output = node.attempt(f"patronictl restore --copy --member {node.name} --to '{snapshot.target}'")
     if status:
+        node.attempt(delete)
         expect(only_if_listed and not is_listed(node, snapshot.target),
                f'{snapshot.description} ({snapshot.target}): {output}{node.attempt("patronictl backup list")[1]}')
         say(f'{snapshot.description}: not listed as recoverable, and refused: {output.strip()}')
         return
     rows, _ = read_rows(node, '-h /var/lib/postgresql/*.copy')
-    node.run(f'patronictl restore --delete-copy --member {node.name} --force')
+    node.run(delete)
     try:
         compare(rows, snapshot)
     except Failure as failure:
@@ -120,7 +122,7 @@ def create_sites(site: Site) -> tuple[list[Machine], list[Machine], Page]:
     for node in second:
         node.run(f'install -m 640 -g postgres <(echo {shlex.quote(secrets)}) /etc/patroni/backup.yml; systemctl reload patroni')
     for node in first + second:
-        node.run(f'ln /var/lib/postgresql/shop*/PG_VERSION {ORIGINAL_VERSION_FILE}')
+        node.run(f'ln {sql(node, "SHOW data_directory")}/PG_VERSION {ORIGINAL_VERSION_FILE}')
     return first, second, page
 
 
@@ -128,6 +130,17 @@ def cut_power(nodes: Nodes) -> None:
     """Kill the nodes together, so that none of them reacts to the loss of another."""
     with ThreadPoolExecutor(len(nodes)) as pool:
         list(pool.map(Machine.die, nodes))
+
+
+def recycle_wal(nodes: Nodes) -> None:
+    """Write more WAL than `wal_keep_size` and run checkpoints, as a site does that is left running for an hour."""
+    leader = healthy(nodes)
+    for _ in range(10):
+        switch_wal(leader)
+    sql(leader, 'CHECKPOINT')
+    healthy(nodes)
+    for node in nodes:
+        sql(node, 'CHECKPOINT')
 
 
 def count_log_lines(nodes: Nodes, pattern: str) -> dict[str, int]:
@@ -161,7 +174,7 @@ class Disaster:
             self.check_restore(self.old, snapshot)
         self.expect_same_rows('after the round', self.old)
         for node in self.old + self.new:
-            node.run(f'test /var/lib/postgresql/shop*/PG_VERSION -ef {ORIGINAL_VERSION_FILE}')
+            node.run(f'test {sql(node, "SHOW data_directory")}/PG_VERSION -ef {ORIGINAL_VERSION_FILE}')
             shows(node, 'patronictl why', 'No action needed')
         expect(count_log_lines(self.old + self.new, REBUILD_MESSAGES) == rebuilds, 'a member was rebuilt')
 
@@ -259,6 +272,7 @@ class Disaster:
     def fail_back(self, writer: ContinuousWriter) -> None:
         self.page.section('Failback')
         leader = healthy(self.old)
+        recycle_wal(self.old)
         rewinds = count_log_lines([leader], 'running pg_rewind')
         self.page.run(2)
         self.page.wait_for(3, 'streaming.*streaming.*streaming', 180)
