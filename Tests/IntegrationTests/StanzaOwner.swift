@@ -60,6 +60,16 @@ extension IntegrationTests {
             }
         }
 
+        @Test func `the previous owner reports the takeover when its archiving fails`() async throws {
+            try await withBackups { _, member in
+                try await Shell.check("sed -i s/cluster-/other-/ \(note(of: member))")
+                _ = try await completeSegment(on: member)
+                try await eventually("the other owner is reported", within: .seconds(90)) {
+                    try await member.control("why").output.contains("belongs to another cluster")
+                }
+            }
+        }
+
         @Test func `archive-push-queue-max still applies if the owner is unknown`() async throws {
             try await withBackups(environment: ["PGBACKREST_ARCHIVE_PUSH_QUEUE_MAX": "64MB"]) { _, member in
                 try await member.killAgent()

@@ -138,8 +138,10 @@ import Testing
         #expect(Self.steps(&zero, seconds: 0...9) { _ in Look(controlFileState: .shuttingDown) }.isEmpty)
     }
 
-    @Test func `an archive command that hangs is waited for until everything else is done, and a minute`() {
+    @Test(arguments: [false, true]) func `a hanging archive command ends the shutdown after a minute`(isHandover: Bool)
+    {
         var stop = Self.supervision()
+        if isHandover { stop.consumers = [:] }
         var found = Self.steps(&stop, seconds: 0...100) { second in
             Look(controlFileState: second < 20 ? .shuttingDown : .shutDown, archivingFile: second < 10 ? "A" : "B")
         }
@@ -182,7 +184,6 @@ import Testing
     @Test(arguments: [
         Look(controlFileState: .inProduction, clientCount: 1), Look(controlFileState: .inProduction),
         Look(controlFileState: .shuttingDown), Look(controlFileState: .inArchiveRecovery), Look(controlFileState: nil),
-        Look(controlFileState: .shutDown, archivingFile: "A"),
     ])
     func `no slow step ends the shutdown for a handover`(snapshot: Look) {
         var stop = Self.supervision()

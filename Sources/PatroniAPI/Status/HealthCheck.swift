@@ -45,7 +45,7 @@ struct HealthCheck: Sendable {
 
     private func passesNonLeaderCheck(_ path: String, _ query: Query, _ leader: LeaderCheckResults) -> Bool {
         let replica = { passesReplicaCheck(query, leader) }
-        let leads = leader.isPrimary || leader.isStandbyLeader
+        let leads = leader.isPrimary || leader.isStandbyLeader && !snapshot.hasDiverged
         if path.containsBytes("replica") { return replica() }
         if path.containsBytes("read-only"), !path.containsBytes("sync"), !path.containsBytes("quorum") {
             return leads || replica()

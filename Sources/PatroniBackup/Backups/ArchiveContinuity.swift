@@ -14,9 +14,6 @@ struct ArchiveContinuity: Sendable {
     /// It must have been queried after `archive` was listed.
     let primary: PrimaryState
 
-    /// pgBackRest's exit status if the archive has a segment of the same name with other contents.
-    private static let duplicateStatus: Int32 = 45
-
     /// Returns the name of an archived file that contradicts the primary's WAL or that the primary would overwrite.
     func conflictingFile() async throws(BackupError) -> String? {
         let lineage = primary.lineage
@@ -32,10 +29,19 @@ struct ArchiveContinuity: Sendable {
         let repair = ArchiveRepair(
             pgBackRest: stanza.pgBackRest.archivingSynchronously, primary: primary, walDirectory: stanza.walDirectory,
             workDirectory: stanza.workDirectory)
-        do { _ = try await repair.push(last) } catch  where error.exitStatus == Self.duplicateStatus {
+        do { _ = try await repair.push(last) } catch  where error.exitStatus == PgBackRest.duplicateStatus {
             return last.description
         }
         return nil
+    }
+
+    /// Returns the segment at which the archive ends, if only a former primary can still have it. This call blocks.
+    func segmentOfFormerPrimary() -> WALSegmentName? {
+        let lineage = primary.lineage
+        guard let last = archive.segments.first(where: lineage.contains) else { return nil }
+        let next = lineage.segment(lineage.number(of: last) + 1)
+        let isLocal = FileReading.exists(stanza.walDirectory.appending(next.description))
+        return next.timeline < lineage.timeline && !isLocal ? next : nil
     }
 
     /// A history file includes those of its ancestors, so only the newest common one is compared.

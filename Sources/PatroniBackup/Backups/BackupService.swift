@@ -157,7 +157,9 @@ package actor BackupService {
             return
         }
         // The WAL that was not archived in the meantime might still be in pg_wal.
-        if observed.primary?.archivingObstacle != nil, primary.archivingObstacle == nil {
+        let hasResumed = observed.primary?.archivingObstacle != nil && primary.archivingObstacle == nil
+        // The repository shows the cause of a new failure, such as another owner.
+        if hasResumed || primary.isArchiverStuck && observed.primary?.isArchiverStuck != true {
             nextRepositoryCheck = time.now
         }
         observed.primary = primary

@@ -34,6 +34,8 @@ package struct MemberBackupCheck: Sendable, Hashable, Codable {
     package var isEncrypted: Bool?
     /// Whether the stanza has an owner. Nil from an earlier release.
     package var isManaged: Bool?
+    /// The first WAL segment that neither the archive nor this primary has, if another cluster owns the stanza.
+    package var missingSegment: String?
     /// Nil from an earlier release.
     package var archiving: Archiving?
 
@@ -53,6 +55,7 @@ package struct MemberBackupCheck: Sendable, Hashable, Codable {
         case isApplied = "applied"
         case isEncrypted = "encrypted"
         case isManaged = "managed"
+        case missingSegment = "missing_segment"
         case archiving
     }
 }
@@ -86,9 +89,10 @@ struct StanzaSetup: Sendable {
             }
             try await repository.requireUsable(dataDirectory: member.postgres.dataDirectory)
         }
+        var missingSegment: WALSegmentName?
         let identity = try await withConfigurationFile { () async throws(BackupError) -> String? in
             guard let database = try await stanza.pgBackRest.info().currentDatabase else { return nil }
-            if isPrimary { try await requireOwnStanza(database) }
+            if isPrimary { missingSegment = try await requireOwnStanza(database) }
             return "\(database.systemIdentifier) \(try await stanza.pgBackRest.archiveInfoModificationTime())"
         }
         let command = try await member.postgres.query("SHOW archive_command").first?[0]
@@ -101,7 +105,7 @@ struct StanzaSetup: Sendable {
             isApplied: member.backup.shared == stanza.settings && usesCommand
                 && (!stanza.isManaged || member.backup.ownerID == ownerID),
             isEncrypted: stanza.configuration.map { _ in member.backup.credentials.passphrase != nil },
-            isManaged: stanza.isManaged,
+            isManaged: stanza.isManaged, missingSegment: missingSegment?.description,
             archiving: .init(
                 derivedCommand: member.backup.isArchiveCommandConfigured ? nil : member.backup.archiveCommand,
                 isReady: await offPool { live.hasFiles }))
@@ -120,7 +124,20 @@ struct StanzaSetup: Sendable {
                 try await stanza.runConnected("stanza-create")
             }
             try await StanzaOwnership(stanza: stanza, id: ownerID).claim()
+            guard takesOver else { return }
+            // The restart that enables archiving removes old WAL. The backup service continues an incomplete repair.
+            _ = await withDeadline(SystemClock().now + .seconds(240)) { try? await archiveLocalWAL() }
         }
+    }
+
+    private func archiveLocalWAL() async throws(BackupError) {
+        let info = try await stanza.pgBackRest.info()
+        let (database, primary) = (try stanza.currentDatabase(in: info), try await PrimaryState(of: member.postgres))
+        let latest = info.backups(of: database).last { primary.lineage.contains($0.stopSegment) }
+        let repair = ArchiveRepair(
+            pgBackRest: stanza.pgBackRest.archivingSynchronously, primary: primary, walDirectory: stanza.walDirectory,
+            workDirectory: stanza.workDirectory)
+        _ = try await repair.run(in: database, from: latest?.startSegment)
     }
 
     private func withConfigurationFile<Value: Sendable>(
@@ -134,26 +151,31 @@ struct StanzaSetup: Sendable {
         return try result.get()
     }
 
-    /// Even after a takeover, this cluster's WAL must not collide with the WAL in the archive.
-    private func requireOwnStanza(_ database: StanzaInfo.Database) async throws(BackupError) {
+    /// Even after a takeover, this cluster's WAL must not collide with the WAL in the archive. Returns
+    /// ``MemberBackupCheck/missingSegment``.
+    @discardableResult
+    private func requireOwnStanza(_ database: StanzaInfo.Database) async throws(BackupError) -> WALSegmentName? {
         let primary = try await PrimaryState(of: member.postgres)
         let isUpgraded = try await stanza.needsUpgrade(database, for: primary)
         let (current, proposed) = (member.backup.shared, stanza.settings)
-        guard stanza.isManaged else { return }
+        guard stanza.isManaged else { return nil }
         let owner = try await StanzaOwnership(stanza: stanza, id: ownerID).recordedOwner(of: database)
         let isInUse =
             current?.repository == proposed.repository && current?.stanza == proposed.stanza
             && member.backup.ownerID != BackupSettings.unverifiedOwnerID
-        if isInUse, owner == nil || owner?.id == ownerID { return }
+        if isInUse, owner == nil || owner?.id == ownerID { return nil }
         // The operator's own configuration has been archiving into this stanza.
-        if current == nil, proposed.repository == nil, owner == nil { return }
+        if current == nil, proposed.repository == nil, owner == nil { return nil }
         let archive = try await stanza.pgBackRest.archivedWAL(of: database)
         if !takesOver, owner.map({ $0.id != ownerID }) ?? !archive.segments.isEmpty {
             throw .stanzaHasOtherOwner(proposed.stanza, owner: owner?.cluster)
         }
         let continuity = ArchiveContinuity(
             stanza: stanza, database: database, archive: archive, primary: try await PrimaryState(of: member.postgres))
-        guard !isUpgraded, let file = try await continuity.conflictingFile() else { return }
+        if isUpgraded { return nil }
+        guard let file = try await continuity.conflictingFile() else {
+            return await offPool { continuity.segmentOfFormerPrimary() }
+        }
         throw BackupError(
             "stanza \"\(proposed.stanza)\" holds WAL of another copy of this database (file \(file))",
             hint: "Use another repository path or stanza name.")

@@ -24,6 +24,8 @@ package struct PgBackRest: Sendable, Hashable {
     static let listingTimeout = Duration.seconds(3600)
     /// How long a backup or restore can log nothing. pgBackRest logs each file, but not the expiry of each old one.
     private static let stallTimeout = Duration.seconds(12 * 3600)
+    /// pgBackRest's exit status if the archive has a segment of the same name with other contents.
+    static let duplicateStatus: Int32 = 45
     /// The environment for a check during which an operator waits. It shortens the retries on an unreachable repository.
     package static let failFastEnvironment = ["PGBACKREST_IO_TIMEOUT": "10"]
 
@@ -70,8 +72,10 @@ package struct PgBackRest: Sendable, Hashable {
         let logging = ["--log-level-console=\(logsProgress ? "detail" : "off")", "--log-level-stderr=warn"]
         let readsOneRepository = ["info", "repo-ls", "repo-get", "restore"].contains(command)
         let repository = readsOneRepository ? repositoryKey.map { ["--repo=\($0)"] } ?? [] : []
+        // The agent's files are not in PostgreSQL's queue, and must not be dropped.
+        let queue = command == "archive-push" ? ["--reset-archive-push-queue-max"] : []
         var program = ProgramRun(
-            launcher + commandLine + logging + repository + [command] + arguments, environment: environment,
+            launcher + commandLine + logging + repository + queue + [command] + arguments, environment: environment,
             input: input,
             output: .captured(limit: onLine == nil ? 1 << 29 : 1 << 20))
         if logsProgress { program.stallTimeout = Self.stallTimeout }

@@ -32,6 +32,7 @@ extension Member {
         out["upgrade_protocol"] = upgradeProtocolVersion.map { .int(Int64($0)) }
         out["rebuild"] = rebuild?.json
         out["invalidated_slots"] = slotsWithoutPosition.map { .array($0.map(JSON.string)) }
+        out["diverged"] = hasDivergedFromSource.map(JSON.bool)
         out["instance"] = instance?.json
         out["contender"] = conflictingInstance?.json
         return out
@@ -79,6 +80,7 @@ extension Member {
         upgradeProtocolVersion = object["upgrade_protocol"]?.int.map { Int($0) }
         rebuild = object["rebuild"].flatMap(RebuildProgress.init(json:))
         slotsWithoutPosition = object["invalidated_slots"]?.array?.compactMap(\.string)
+        hasDivergedFromSource = object["diverged"]?.bool
         instance = object["instance"].flatMap(AgentInstance.init(json:))
         conflictingInstance = object["contender"].flatMap(AgentInstance.init(json:))
         pod = object[MemberPod.fieldName]?.object.map { MemberPod($0) }

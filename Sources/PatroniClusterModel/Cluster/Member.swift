@@ -47,6 +47,8 @@ package struct Member: Sendable, Hashable, Codable {
     /// The permanent logical slots that have existed, but that this primary does not list in `/status` because no replica
     /// can copy them: invalidated, lost and failover slots. Nil if there are none.
     package var slotsWithoutPosition: [String]?
+    /// True on a standby leader whose WAL has diverged from its source, and otherwise nil.
+    package var hasDivergedFromSource: Bool?
     /// Nil unless the DCS is Kubernetes. The member does not publish this field.
     package var pod: MemberPod?
 
@@ -57,7 +59,7 @@ package struct Member: Sendable, Hashable, Codable {
         case site, scheduledRestart, isPaused, fencingMechanisms = "guards", sealedFailoverStatus = "sealing", instance,
             conflictingInstance =
             "contender", upgradeProtocolVersion = "upgradeProtocol"
-        case rebuild, slotsWithoutPosition = "invalidatedSlots", pod
+        case rebuild, slotsWithoutPosition = "invalidatedSlots", pod, hasDivergedFromSource
     }
 
     package init(name: MemberName) { self.name = name }

@@ -159,6 +159,14 @@ package struct MemberBackupSettings: Sendable, Hashable {
             + " archive-push \"%p\""
     }
 
+    /// The `restore_command` with which pg_rewind fetches WAL from the repository, or nil if backups are not set up.
+    package var restoreCommandForRewind: String? {
+        guard let shared else { return nil }
+        let configuration = shared.repository == nil ? [] : ["--config=\(configurationFile)"]
+        return Self.walCommand(["pgbackrest"] + configuration + ["--stanza=\(shared.stanza)"])
+            + " --no-archive-async archive-get %f \"%p\""
+    }
+
     /// Returns the command that PostgreSQL runs for an `archive_command`. Other programs than pgBackRest are not checked.
     package func addingOwnerCheck(to command: String) -> String {
         guard let shared, isManaged, command.hasPrefix("pgbackrest ") else { return command }

@@ -16,6 +16,9 @@ struct BackupSetupCommand: ControlCommand {
             rolling restart. If the command is interrupted, run it again to resume.
             """)
 
+    /// A former primary retries its backlog every ten seconds.
+    private static let backlogStallTimeout = Duration.seconds(30)
+
     @ParentCommand var patronictl: Patronictl
     @Argument(help: .optionalClusterName) var clusterName: String?
     @OptionGroup var group: GroupOption
@@ -70,12 +73,20 @@ struct BackupSetupCommand: ControlCommand {
         let isNew = checks[leader.name]?.stanzaIdentity == nil
         if !isNew { try Self.requireSameStanza(checks, in: view, settings) }
         let isTakeover = takeOver && !isNew
+        let gap = try await Self.waitForBacklog(from: checks[leader.name]?.missingSegment, proposal, in: view, session)
         session.terminal.printLine(
             Self.plan(settings, view, createsStanza: isNew, takesOver: isTakeover, restarts: needsRestart))
         if isNew, checks[leader.name]?.isEncrypted == false {
             session.terminal.printLine("The stanza will not be encrypted, because backup.passphrase is not set.")
         }
         if isTakeover { session.terminal.printLine("WARNING: The stanza's previous owner can no longer archive WAL.") }
+        if let gap {
+            session.terminal.printLine(
+                """
+                WARNING: The archive will have a gap from WAL segment \(gap), and earlier backups cannot be recovered past \
+                it. If the previous owner still has that WAL, let it archive the WAL first.
+                """)
+        }
         if !force.isForced { try await session.terminal.requireConfirmation("Proceed?", else: "Aborting backup setup") }
 
         let hasOwner = checks[leader.name]?.isManaged ?? (settings.repository != nil)
@@ -143,6 +154,25 @@ struct BackupSetupCommand: ControlCommand {
         var checks: [MemberName: MemberBackupCheck] = [:]
         for (name, result) in results.sorted(by: { $0.key < $1.key }) { checks[name] = try result.get() }
         return checks
+    }
+
+    /// Waits for as long as the previous owner is archiving WAL that the leader lacks. Returns the segment that stays missing.
+    private static func waitForBacklog(
+        from first: String?, _ proposal: StanzaProposal, in view: ClusterView, _ session: ControlSession
+    ) async throws(ControlError) -> String? {
+        guard let first else { return nil }
+        session.terminal.printLine("Waiting for the previous owner to archive WAL segment \(first).")
+        let client = try session.backupClient(of: try view.leaderForBackup())
+        var (missing, deadline) = (first, session.deadline(backlogStallTimeout))
+        while session.time.now < deadline {
+            await session.time.sleep(until: session.deadline(.seconds(3)))
+            let check = try await ControlError.converting { () async throws(BackupError) in
+                try await client.check(proposal)
+            }
+            guard let next = check.missingSegment else { return nil }
+            if next != missing { (missing, deadline) = (next, session.deadline(backlogStallTimeout)) }
+        }
+        return missing
     }
 
     private static func requireSameStanza(

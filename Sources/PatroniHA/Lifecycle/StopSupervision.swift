@@ -91,9 +91,6 @@ package struct StopSupervision: Sendable, Hashable {
     /// first signal the sender tries to notify its replica.
     package static let resignalInterval: Duration = .seconds(1)
 
-    /// How long a shutdown that is not a handover waits for one WAL file to be archived once only the archiver remains.
-    /// The file is then archived after the next start.
-    package static let archiveTimeout: Duration = .seconds(60)
     /// How long the archiver continues with its backlog if ``lastFileTimeout`` is set.
     package static let backlogTimeout: Duration = .seconds(1)
 
@@ -106,6 +103,9 @@ package struct StopSupervision: Sendable, Hashable {
     /// Set for a handover, after which the receivers cannot get the remaining WAL from this server. Only the WAL
     /// senders with these PIDs can then be terminated.
     package var consumers: [Int32: ReplicationConsumer]?
+    /// How long one WAL file can take to be archived once only the archiver remains. The member then archives the file
+    /// after its next start, even as a replica.
+    package var archiveTimeout: Duration = .seconds(60)
     /// Set if the shutdown need not wait for all WAL to be archived. It limits the time for which only the archiver remains.
     package var lastFileTimeout: Duration?
     private var onlyArchiverSince: Moment?
@@ -180,8 +180,8 @@ package struct StopSupervision: Sendable, Hashable {
         // `pg_control` already shows "shut down", so an immediate shutdown causes no crash recovery.
         guard let onlyArchiverSince else { return nil }
         if let lastFileTimeout { return now - onlyArchiverSince >= lastFileTimeout ? .archiveCommandStalled : nil }
-        guard consumers == nil, let fileBeingArchived else { return nil }
-        return now - fileBeingArchived.since >= Self.archiveTimeout ? .archiveCommandStalled : nil
+        guard let fileBeingArchived else { return nil }
+        return now - fileBeingArchived.since >= archiveTimeout ? .archiveCommandStalled : nil
     }
 
     private mutating func record(_ snapshot: ProcessSnapshot, _ now: Moment) {

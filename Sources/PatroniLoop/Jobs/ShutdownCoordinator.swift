@@ -171,10 +171,7 @@ final class ShutdownCoordinator {
                 await sleepEvenIfCancelled(for: delay)
                 event = .timedOut
             case .readMembers: event = .membersRead(try? await dcs.readLatestCluster(by: now + .seconds(2)).members)
-            case .releaseLock(let position):
-                // The successor has all WAL, and might need this server as its synchronous standby.
-                if !observation.isAgentShuttingDown { postmaster.skipArchiveBacklog() }
-                event = .lockReleased(await leaseKeeper.release(lastLSN: position))
+            case .releaseLock(let position): event = .lockReleased(await releaseLock(at: position, after: observation))
             case .writeLastLSNToDCS(let position):
                 // After the lease, the key might hold the LSN of another leader.
                 if lease.isValid {
@@ -194,6 +191,14 @@ final class ShutdownCoordinator {
             record.append(ShutdownRecord.Step(step, event, began: start, took: now - start))
             shutdown.record(event)
         }
+    }
+
+    private func releaseLock(
+        at position: LSN?, after observation: Observation, isolation: isolated any Actor = #isolation
+    ) async -> WriteOutcome {
+        // The successor has all WAL, and might need this server as its synchronous standby.
+        if !observation.isAgentShuttingDown { postmaster.skipArchiveBacklog() }
+        return await leaseKeeper.release(lastLSN: position)
     }
 
     /// Returns the task of ``StalledShutdownMonitor/start(reportingTo:isolation:)``.

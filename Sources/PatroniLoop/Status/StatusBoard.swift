@@ -92,6 +92,9 @@ final class StatusBoard {
         publishSnapshot()
     }
 
+    /// Whether the local WAL is known to have diverged from the leader, or on a standby leader from its source.
+    var hasDiverged: Bool { ruleState.current.divergence.isConfirmed(on: postgres.status.running?.standby) }
+
     private var snapshot: StatusSnapshot {
         let server = postgres.latest
         let control: ControlData? = if case .initialized(let control) = server.directory { control } else { nil }
@@ -114,7 +117,8 @@ final class StatusBoard {
         snapshot.slotProblems = server.slotProblems
         snapshot.backupReplay = server.backupReplay
         snapshot.sealedFailoverCounts = sealedFailoverCounts
-        snapshot.hasDiverged = ruleState.current.divergence.isConfirmed(on: server.status.running?.standby)
+        snapshot.hasDiverged =
+            hasDiverged || settings.isStandbyCluster && cluster.current?.leaderMember?.hasDivergedFromSource == true
         // Add the unresponsive members to this leader's entry directly, because its member key in the cached cluster
         // state is up to two cycles old.
         if let names = heartbeatFailures.persistentlyFailingMembers,

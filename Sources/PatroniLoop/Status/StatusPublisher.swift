@@ -117,6 +117,7 @@ final class StatusPublisher {
         member.isPaused = settings.isPaused
         member.fencingMechanisms = leaseGuard.statusSummary
         member.sealedFailoverStatus = seals.publishedState
+        if config.settings.isStandbyCluster, lease.isValid, board.hasDiverged { member.hasDivergedFromSource = true }
         if member.sealedFailoverStatus?.unreachableLeader != nil, leaseGuard.stepDownReason != nil {
             member.sealedFailoverStatus?.hasWatchdogFailed = true
         }

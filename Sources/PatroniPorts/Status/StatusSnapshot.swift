@@ -34,7 +34,7 @@ package struct StatusSnapshot: Sendable, Hashable {
     /// The last timeline that this member has in common with the cluster. It is set only if this member's timeline has
     /// the cluster's current ID but was created by a different promotion.
     package var lastTimelineSharedWithCluster: Timeline?
-    /// Whether the server is known to have WAL that is not part of the leader's history.
+    /// Whether the server is known to have WAL that is not part of the primary's history.
     package var hasDiverged = false
     package var walSenders: [WalSender]
     package var systemIdentifier: SystemIdentifier?

@@ -112,6 +112,7 @@ final class ServerMonitor {
             }
         }
         archiver.record(status.running)
+        rewinder.record(status.running)
         rebuilder.fetchMissingWALIfNeeded(for: status)
         health.record(status, reloadedAt: await connections.statusInspector.lastReloadTime)
         source.record(status, directory: directory)

@@ -40,6 +40,7 @@ package final class ConfigurationWriter {
     /// It is nil until the first write or slot reconciliation.
     private var enforcesHotStandbyFeedback: Bool?
     private var confirmsDemotion = true
+    private var keepsWALForRewind = false
     private(set) var selectedSource: SelectedSource?
     let validator = ParameterValidator()
     /// The contents that postgresql.conf must keep until the next write, or nil if the current contents are accepted.
@@ -185,6 +186,11 @@ package final class ConfigurationWriter {
         return isReloaded
     }
 
+    /// Sets whether the running replica keeps all its WAL. A stop of the server ends that.
+    func setKeepsWALForRewind(_ isKept: Bool) async {
+        if exchange(&keepsWALForRewind, with: isKept) != isKept { await writeAndReload() }
+    }
+
     /// Sets whether a standby leader's files contain ``RecoverySettings/standbyLeaderParameter``.
     func setConfirmsDemotion(_ confirmsDemotion: Bool) async {
         self.confirmsDemotion = confirmsDemotion
@@ -237,7 +243,9 @@ package final class ConfigurationWriter {
         }
         desired.enforcesHotStandbyFeedback = enforcesHotStandbyFeedback == true
         let recovery = desired.recovery
-        if recovery != nil { desired.keepsAllWAL = await offPool { ArchiveBacklog.exists(in: server.files) } }
+        if recovery != nil {
+            desired.keepsAllWAL = await offPool { ArchiveBacklog.exists(in: server.files) } || keepsWALForRewind
+        }
         if !confirmsDemotion { desired.recovery?.isStandbyLeader = false }
         expectedText = nil
         do throws(FileError) {
@@ -368,7 +376,7 @@ package final class ConfigurationWriter {
     /// Marks the recovery settings in the configuration files as unknown. Call this method after the server has been
     /// stopped or cloned.
     func forgetWrittenRecoverySettings() {
-        (writtenRecoverySettings, expectedText) = (nil, nil)
+        (writtenRecoverySettings, expectedText, keepsWALForRewind) = (nil, nil, false)
         validator.reset()
     }
 

@@ -40,7 +40,10 @@ final class ArchiveManager {
     /// It does not matter whether the agent promoted the primary or found it already running.
     private func archiveHistoryFilesIfNeeded(for running: RunningServer?) {
         guard let running, let postmaster = tracker.postmaster else { return }
-        guard running.isPrimary, let timeline = running.timeline, timeline > Timeline(1) else {
+        // The backup service reads its archive first, and so never replaces another site's history file with a placeholder.
+        guard running.isPrimary, let timeline = running.timeline, timeline > Timeline(1),
+            instance.settings.backup?.isManaged != true
+        else {
             historyArchivingTask?.task.cancel()
             historyArchivingTask = nil
             return

@@ -31,6 +31,11 @@ extension Rewind {
         where !command.isEmpty && !commands.contains(command) {
             commands.append(command)
         }
+        if let repository = server.settings.backup?.restoreCommandForRewind,
+            !commands.contains(where: { $0.contains(repository) })
+        {
+            commands.append(repository)
+        }
         let command =
             commands.count > 1 ? commands.map { "(\($0))" }.joined(separator: " || ") : commands.first ?? found
         guard command != found else { return found }

@@ -286,7 +286,7 @@ package struct Rewind: Sendable {
                 await writeWALRecordOnSource(connection)
                 return await completeRewind()
             }
-            failure = "pg_rewind: \(result.errorSummary)"
+            failure = "pg_rewind: \(result.errorSummary.trimmingPrefix("pg_rewind: "))"
             // An invalid option must not be mistaken for damaged data, which could be discarded.
             if !server.settings.rewindOptions.isEmpty, let problem = await optionError() { return .postponed(problem) }
             if case .signalled = result.termination { wasKilled = true }

@@ -24,6 +24,8 @@ final class Rewinder {
     /// Why the last run of `pg_rewind` was postponed or has to be repeated.
     private(set) var rewindRetryReason: String?
     private var lastErasedTornRecord: TornRecord?
+    /// The LSN at which the running replica was found to have diverged.
+    private var divergedPosition: LSN?
 
     init(_ base: BaseComponents, controller: PostmasterController, lostWAL: any LostWALRecording) {
         instance = base.instance
@@ -39,6 +41,15 @@ final class Rewinder {
     }
 
     // MARK: detecting divergence
+
+    /// A replica that replays WAL again no longer needs a rewind, and must not accumulate that WAL.
+    func record(_ running: RunningServer?) {
+        guard let divergedPosition, let replayed = running?.standby?.replayed, replayed > divergedPosition else {
+            return
+        }
+        self.divergedPosition = nil
+        Task { await writer.setKeepsWALForRewind(false) }
+    }
 
     func divergence(from leader: Member) async -> Divergence {
         guard let endpoint = leader.endpoint else {
@@ -77,6 +88,11 @@ final class Rewinder {
             return .none
         case .diverged(let reason):
             log.warning("the local timeline has diverged from \(name): \(reason)")
+            if !isStopped, case .standby(_, let replayed) = position {
+                // A restartpoint, such as that of the shutdown, could remove the WAL that pg_rewind needs.
+                divergedPosition = replayed
+                await writer.setKeepsWALForRewind(true)
+            }
             return .diverged
         case .conflictingTimeline(let reason):
             log.error("the local timeline has diverged from \(name) despite an identical timeline ID: \(reason)")

@@ -55,12 +55,15 @@ final class ShutdownSupervisor {
     /// Implements ``PostmasterControl/skipArchiveBacklog()``.
     nonisolated func setSkipsArchiveBacklog(_ isSkipped: Bool) { skipsArchiveBacklog.withLock { $0 = isSkipped } }
 
-    /// pgBackRest stores a file atomically. Another command might leave a part of the file in the archive, so it gets
-    /// more time than a working archive needs.
+    /// pgBackRest stores a file atomically. Another command might leave a part of the file in the archive if it is
+    /// interrupted, so it gets more time.
+    private var isArchivingAtomic: Bool {
+        instance.settings.parameters["archive_command"]?.string?.contains("pgbackrest ") == true
+    }
+
     private var lastFileTimeout: Duration? {
         guard skipsArchiveBacklog.withLock({ $0 }) else { return nil }
-        let command = instance.settings.parameters["archive_command"]?.string ?? ""
-        return command.contains("pgbackrest ") ? .seconds(2) : OfflineWALArchiver.workingArchiveTimeout
+        return isArchivingAtomic ? .seconds(2) : OfflineWALArchiver.workingArchiveTimeout
     }
 
     /// Implements ``PostmasterControl/suspendSessions()``.
@@ -111,6 +114,7 @@ final class ShutdownSupervisor {
         var supervision = StopSupervision(mode, requestedAt: time.now, settings: instance.cluster, isPrimary: isPrimary)
         // If no other member is waiting to take over, as in a restart, a crash would only add a crash recovery (HA-147).
         if consumers == nil, mode != .immediate { supervision.stopTimeout = nil }
+        if isArchivingAtomic { supervision.archiveTimeout = OfflineWALArchiver.workingArchiveTimeout }
         supervision.consumers = consumers?.mapValues(\.progress)
         var senderWarningDue: Moment? = consumers != nil ? time.now + StopSupervision.stallTimeout : nil
         var slownessWarningDue = time.now + instance.cluster.ttl

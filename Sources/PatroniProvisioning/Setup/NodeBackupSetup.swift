@@ -37,8 +37,9 @@ struct BackupOptions: ParsableArguments {
 
 /// The part of a join bundle that describes the cluster's backups. The credentials are in the peer's configuration.
 struct JoinBackupSettings: Sendable, Equatable, Codable {
-    var repository: String
-    var stanza: String
+    /// Nil if the peer has credentials, but the agents do not manage a repository yet.
+    var repository: String?
+    var stanza: String?
     /// Nil in a standby cluster, whose stanza does not have to exist.
     var systemIdentifier: String?
     var s3CACertificate: String?
@@ -133,36 +134,41 @@ struct NodeBackupSetup {
 
     // MARK: join
 
-    /// Returns the backup settings for a joining node, or nil if the agents do not manage a repository.
+    /// Returns the backup settings for a joining node, or nil if there is neither a repository nor credentials.
     static func joinSettings(of member: LocalMember, in cluster: Cluster, scope: String) throws(NodeError)
         -> JoinBackupSettings?
     {
         let dynamic = cluster.configuration?.values ?? [:]
+        let credentials = BackupCredentials(local: member.settings)
+        let certificate = try credentials.s3CAFile.map(OwnedFile.read)
         guard let settings = try? BackupSettings(dynamic: dynamic, cluster: ClusterID(namespace: "", scope: scope)),
             let repository = settings.repository
-        else { return nil }
+        else { return credentials == BackupCredentials() ? nil : JoinBackupSettings(s3CACertificate: certificate) }
         return JoinBackupSettings(
             repository: repository.description, stanza: settings.stanza,
             systemIdentifier: ClusterSettings(dynamic: dynamic).isStandbyCluster ? nil : cluster.systemIdentifier?.text,
-            s3CACertificate: try BackupCredentials(local: member.settings).s3CAFile.map(OwnedFile.read))
+            s3CACertificate: certificate)
     }
 
     /// Copies the peer's credentials into the plan, and checks that this node reaches the cluster's stanza.
     func plan(joining bundle: JoinBundle, _ plan: inout SetupPlan) async throws(NodeError) {
         guard let backup = bundle.backup else { return }
-        let settings = BackupSettings(
-            repository: try NodeError.catching { try BackupRepository(backup.repository) }, stanza: backup.stanza)
-        try NodeError.catching { try BackupSettings.validate(stanza: backup.stanza) }
         var local = bundle.peerConfiguration
         local.apply(patch: ["backup": .object(BackupCredentials(environment: ProcessEnvironment.read()).section)])
         let credentials = BackupCredentials(local: local)
         let certificate =
             try backup.s3CACertificate == nil ? credentials.s3CAFile.map(OwnedFile.read) : backup.s3CACertificate
+        guard let repository = backup.repository, let stanza = backup.stanza else {
+            return Self.add(credentials, certificate, to: &plan, host.layout)
+        }
+        let settings = BackupSettings(
+            repository: try NodeError.catching { try BackupRepository(repository) }, stanza: stanza)
+        try NodeError.catching { try BackupSettings.validate(stanza: stanza) }
         let database = try await inspect(settings, credentials, certificate, &plan)
         guard let expected = backup.systemIdentifier, database?.systemIdentifier != expected else { return }
         throw NodeError(
             """
-            could not find the cluster's backups in "\(backup.repository)" on this node
+            could not find the cluster's backups in "\(repository)" on this node
             HINT: Mount the same volume as on the other nodes, and run this command again.
             """)
     }
