@@ -115,6 +115,25 @@ extension IntegrationTests {
             }
         }
 
+        @Test func `a standby cluster without a usable member can be reinitialized`() async throws {
+            try await withTwoSites { source, second in
+                let member = second.members[0]
+                try #require(try await member.control("promote-cluster --force").succeeded)
+                try await member.sql("CREATE TABLE discarded ()")
+                try await UpgradeScenario.shell(on: source, "echo text > data/unreadable; chmod 0 data/unreadable")
+                let demotion = "demote-cluster --force --host 127.0.0.1 --port \(source.postgresPort)"
+                _ = try? await member.control(demotion, seconds: 5)
+                try await eventually("the rewind has failed", within: .seconds(90)) {
+                    let (why, list) = (try await member.control("why"), try await member.control("list"))
+                    return why.output.contains("reinit") && !list.output.contains("Leader")
+                }
+                try await Shell.check("rm \(source.dataDirectory)/unreadable")
+                let reinit = try await member.control("reinit robin \(member.name) --force")
+                #expect(reinit.output.contains("Success"), "\(reinit)")
+                try await expectRewind(of: member, from: source)
+            }
+        }
+
         @Test func `a takeover keeps the timeline of a site that has failed over too`() async throws {
             try await withTwoSites { old, second in
                 let (new, repository) = (second.members[0], "\(old.folder)/repository")

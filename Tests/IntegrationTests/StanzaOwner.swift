@@ -1,5 +1,6 @@
 // Only the owner of a stanza writes to it.
 
+import PatroniSupport
 import TestSupport
 import Testing
 
@@ -67,6 +68,24 @@ extension IntegrationTests {
                 try await eventually("the other owner is reported", within: .seconds(90)) {
                     try await member.control("why").output.contains("belongs to another cluster")
                 }
+            }
+        }
+
+        @Test func `a range ends with its last commit if archiving was delayed`() async throws {
+            try await withBackups { _, member in
+                try await Shell.check("chmod 0 \(note(of: member))")
+                try await member.sql("SELECT pg_sleep(2), txid_current()")
+                let afterCommit = try await member.sql("SELECT clock_timestamp()")
+                let segment = try await completeSegment(on: member)
+                try await member.sql("SELECT pg_sleep(4)")
+                try await Shell.check("chmod 640 \(note(of: member))")
+                try await member.sql("SELECT pg_reload_conf()")
+                try await waitForArchiver(on: member, toReport: "last_archived_wal", segment)
+                let range = try JSON.parse(try await member.control("backup list -f json").output)["recoverable"]?
+                    .array?.last
+                let (start, end) = (try #require(range?["from"]?.string), try #require(range?["to"]?.string))
+                let isExact = "SELECT '\(start)'::timestamptz < '\(end)' AND '\(end)'::timestamptz <= '\(afterCommit)'"
+                #expect(try await member.sql(isExact) == "t", "\(start) to \(end), \(afterCommit)")
             }
         }
 

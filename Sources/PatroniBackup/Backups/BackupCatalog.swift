@@ -22,7 +22,7 @@ package struct BackupCatalog: Sendable, Hashable {
     /// A period without missing WAL.
     package struct Range: Sendable, Hashable {
         package var start: WallTime
-        /// When the last segment was archived. Its last commit is earlier if archiving was delayed.
+        /// The time of the last commit. If that is unknown, it is the time at which the last segment was archived.
         package var end: WallTime
         package var lastSegment: WALSegmentName
         /// The segment after ``lastSegment``, if the archive lacks it but has later WAL.
@@ -52,10 +52,10 @@ package struct BackupCatalog: Sendable, Hashable {
         }
     }
 
-    /// Extends each range, which initially ends at its start, to the time at which its last segment was archived.
-    mutating func extendRanges(to archiveTimes: [WALSegmentName: WallTime]) {
+    /// Extends each range, which initially ends at its start, to the end time of its last segment.
+    mutating func extendRanges(to endTimes: [WALSegmentName: WallTime]) {
         for (index, range) in ranges.enumerated() {
-            ranges[index].end = max(range.start, archiveTimes[range.lastSegment] ?? range.start)
+            ranges[index].end = max(range.start, endTimes[range.lastSegment] ?? range.start)
         }
     }
 

@@ -160,8 +160,15 @@ struct MemberStanza: Sendable {
         let tests = try? await restoreTestRecord(in: database)
         let lineage = try await currentLineage(of: database, archive, in: pgBackRest)
         var catalog = BackupCatalog(info, archive: archive, lineage: lineage, tests: tests)
-        catalog.extendRanges(
-            to: try await pgBackRest.archiveTimes(near: catalog.ranges.map(\.lastSegment), in: database))
+        var ends = try await pgBackRest.archiveTimes(near: catalog.ranges.map(\.lastSegment), in: database)
+        let lastCommit = LastArchivedCommit(pgBackRest: pgBackRest, lineage: lineage, workDirectory: workDirectory)
+        for segment in catalog.ranges.map(\.lastSegment) {
+            if let time = await lastCommit.time(upTo: segment) {
+                // A recovery ends at the first commit after its target.
+                ends[segment] = WallTime(secondsSince1970: time.secondsSince1970)
+            }
+        }
+        catalog.extendRanges(to: ends)
         return catalog
     }
 

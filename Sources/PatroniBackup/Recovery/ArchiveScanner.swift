@@ -106,7 +106,7 @@ struct ArchiveScanner: Sendable {
 }
 
 /// Consecutive segment files. All functions block.
-private struct SegmentFiles: WALSource, Sendable {
+struct SegmentFiles: WALSource, Sendable {
     /// The header of the first file.
     let header: WALFileHeader
     let files: [FilePath]

@@ -74,8 +74,12 @@ package struct RecoveryServer: Sendable {
             #"log=$1; shift; : > "$log"; echo 1000 > /proc/self/oom_score_adj || :; setsid "$@" < /dev/null > "$log" 2>&1 &"#,
             [logFile.string, workspace.binaries.path(.postgres)] + serverArguments)
         // There is no deadline, because the duration of a crash recovery depends on the data.
+        var lastSeen = time.now
         while await offPool({ readyPostmaster }) == nil {
-            if await offPool({ !hasProcess }) {
+            // A process has no command line while it executes another program.
+            if await offPool({ hasProcess }) {
+                lastSeen = time.now
+            } else if time.now - lastSeen > .seconds(2) {
                 throw BackupError("could not start PostgreSQL: \(await loggedFailure() ?? "see \"\(logFile)\"")")
             }
             if Task.isCancelled { throw .cancelled }
@@ -83,13 +87,11 @@ package struct RecoveryServer: Sendable {
         }
     }
 
-    /// The getter blocks. A process has no command line while it executes another program, so the check is repeated.
+    /// The getter blocks.
     private var hasProcess: Bool {
-        (0..<3).contains { _ in
-            ProcessTable.all().contains {
-                ProcessTable.commandLine(of: $0.pid).contains(workspace.serverMarker)
-                    && ProcessTable.sharesFiles(at: workspace.path, with: $0.pid)
-            }
+        ProcessTable.all().contains {
+            ProcessTable.commandLine(of: $0.pid).contains(workspace.serverMarker)
+                && ProcessTable.sharesFiles(at: workspace.path, with: $0.pid)
         }
     }
 

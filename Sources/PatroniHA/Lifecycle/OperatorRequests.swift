@@ -98,15 +98,16 @@ extension OperatorRequest {
         -> OperatorRequestOutcome
     {
         if case .unreachable(let failure) = situation.observation.dcs { return .refused(.dcsUnreachable(failure)) }
-        guard let leader = situation.leader else { return .refused(.noLeader) }
         // A leader that is still being demoted has WAL that the other site needs.
-        if leader == situation.me,
-            !situation.isStandbyCluster || situation.mayBeWritable || situation.job?.isDemotion == true
-        {
-            return .refused(.isLeader)
+        let canCopySource = situation.isStandbyCluster && !situation.mayBeWritable && situation.job?.isDemotion != true
+        if situation.leader == nil, !canCopySource || situation.settings.standbyCluster?.hasRemoteServer != true {
+            return .refused(.noLeader)
         }
+        if situation.leader == situation.me, !canCopySource { return .refused(.isLeader) }
         if let job = situation.job, !force || job == .promote { return .refused(.alreadyInProgress(job)) }
-        if leader == situation.me { return .startJob(.reinitialize(from: .remote), cancelling: situation.job) }
+        guard let leader = situation.leader, leader != situation.me else {
+            return .startJob(.reinitialize(from: .remote), cancelling: situation.job)
+        }
         guard situation.cluster?.leaderMember?.connectionURL != nil else {
             return .refused(.leaderAddressUnknown(leader))
         }
