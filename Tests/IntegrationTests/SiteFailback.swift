@@ -120,6 +120,9 @@ extension IntegrationTests {
                 let member = second.members[0]
                 try #require(try await member.control("promote-cluster --force").succeeded)
                 try await member.sql("CREATE TABLE discarded ()")
+                try await member.sql("ALTER SYSTEM SET wal_keep_size = '1GB'")
+                try await member.sql("SELECT pg_reload_conf()")
+                _ = try await writeSegments(on: member)
                 try await UpgradeScenario.shell(on: source, "echo text > data/unreadable; chmod 0 data/unreadable")
                 let demotion = "demote-cluster --force --host 127.0.0.1 --port \(source.postgresPort)"
                 _ = try? await member.control(demotion, seconds: 5)
@@ -131,6 +134,7 @@ extension IntegrationTests {
                 let reinit = try await member.control("reinit robin \(member.name) --force")
                 #expect(reinit.output.contains("Success"), "\(reinit)")
                 try await expectRewind(of: member, from: source)
+                try await eventually("a standby leader") { try await member.status(of: "/standby-leader") == 200 }
             }
         }
 

@@ -117,7 +117,7 @@ final class StatusPublisher {
         member.isPaused = settings.isPaused
         member.fencingMechanisms = leaseGuard.statusSummary
         member.sealedFailoverStatus = seals.publishedState
-        if config.settings.isStandbyCluster, lease.isValid, board.hasDiverged { member.hasDivergedFromSource = true }
+        if hasDivergedFromSource { member.hasDivergedFromSource = true }
         if member.sealedFailoverStatus?.unreachableLeader != nil, leaseGuard.stepDownReason != nil {
             member.sealedFailoverStatus?.hasWatchdogFailed = true
         }
@@ -161,7 +161,7 @@ final class StatusPublisher {
         guard settings.useSlots, let state = cluster.current else {
             return ClusterStatus(leaderLSN: position, currentSite: config.local.site)
         }
-        let slots = slotPositions(ownLSN: position)
+        let slots = slotPositions(ownLSN: hasDivergedFromSource ? nil : position)
         let retained = retainedSlots.update(
             existing: slots.keys, cluster: state, me: me, ttl: settings.memberSlotsTTL, at: now)
         for name in retained.expired {
@@ -202,10 +202,14 @@ final class StatusPublisher {
         _ = await dcs.writeHistory(history, over: stored, by: lease.dcsRequestDeadline())
     }
 
+    private var hasDivergedFromSource: Bool { settings.isStandbyCluster && lease.isValid && board.hasDiverged }
+
     /// The LSN against which the other members measure their replication lag. On a standby leader it is nil until the
-    /// leader race is over, to avoid overwriting another leader's LSN.
+    /// leader race is over, to avoid overwriting another leader's LSN. Diverged WAL will be discarded, so no
+    /// successor needs it.
     private var leaderLSN: LSN? {
-        postgres.primaryLSN
+        if hasDivergedFromSource { return .zero }
+        return postgres.primaryLSN
             ?? (ruleState.role == .standbyLeader && lease.current.raceSnapshot == nil
                 ? postgres.status.running?.position : nil)
     }
