@@ -138,6 +138,36 @@ extension IntegrationTests {
             }
         }
 
+        @Test func `a cluster that is promoted during the rewind after a drill gets a primary`() async throws {
+            try await withTwoSites { source, second in
+                let member = second.members[0]
+                let (folder, rewind) = (member.folder, "\(member.lab.postgresPrograms)/pg_rewind")
+                try await UpgradeScenario.shell(
+                    on: member,
+                    """
+                    printf '%s\\n' '#!/bin/sh' 'case $* in *--source-server*) touch \(folder)/paused;; esac' \\
+                        'while test -e \(folder)/paused; do sleep 0.2; done' 'exec \(rewind) "$@"' > rewind
+                    chmod +x rewind
+                    """)
+                // The name is relative to the binary directory.
+                let name = String(repeating: "../", count: 12) + "\(folder)/rewind"
+                try await UpgradeScenario.configure(member, "bin_name", "{pg_rewind: \(name)}")
+                try #require(try await member.rest("POST", "/reload").status == 202)
+                try #require(try await member.control("promote-cluster --force").succeeded)
+                try await member.sql("CREATE TABLE discarded ()")
+                let demotion = "demote-cluster --force --host 127.0.0.1 --port \(source.postgresPort)"
+                _ = try? await member.control(demotion, seconds: 5)
+                try await eventually("the rewind has begun", within: .seconds(60)) {
+                    try await Shell.run("test -e \(folder)/paused").succeeded
+                }
+                try #require(try await member.control("edit-config --force -s standby_cluster=null").succeeded)
+                try await Shell.check("sleep 3; rm \(folder)/paused")
+                try await eventually("the server accepts writes", within: .seconds(60)) {
+                    try await member.sql("CREATE TABLE discarded ()")
+                }
+            }
+        }
+
         @Test func `a takeover keeps the timeline of a site that has failed over too`() async throws {
             try await withTwoSites { old, second in
                 let (new, repository) = (second.members[0], "\(old.folder)/repository")

@@ -66,7 +66,8 @@ struct OperationLayer {
             ports: ports, state: state, leadership: leadership, services: services)
         jobDispatcher = JobDispatcher(
             jobRunner: services.jobRunner, lifecycle: postgresLifecycle, promoter: promoter, demoter: demoter,
-            switchover: switchover, provisioner: provisioner, divergence: divergenceResolver, upgrades: upgrades,
+            switchover: switchover, provisioner: provisioner, divergence: divergenceResolver,
+            publisher: status.publisher, upgrades: upgrades,
             restores: restores)
     }
 }

@@ -13,13 +13,14 @@ final class JobDispatcher {
     private let switchover: SwitchoverCoordinator
     private let provisioner: DataProvisioner
     private let divergence: DivergenceResolver
+    private let publisher: StatusPublisher
     private let upgrades: ReplacementComponents<MajorUpgrade>
     private let restores: ReplacementComponents<ClusterRestore>
 
     init(
         jobRunner: JobRunner, lifecycle: PostgresLifecycle, promoter: Promoter, demoter: Demoter,
         switchover: SwitchoverCoordinator, provisioner: DataProvisioner, divergence: DivergenceResolver,
-        upgrades: ReplacementComponents<MajorUpgrade>,
+        publisher: StatusPublisher, upgrades: ReplacementComponents<MajorUpgrade>,
         restores: ReplacementComponents<ClusterRestore>
     ) {
         self.jobRunner = jobRunner
@@ -29,6 +30,7 @@ final class JobDispatcher {
         self.switchover = switchover
         self.provisioner = provisioner
         self.divergence = divergence
+        self.publisher = publisher
         self.upgrades = upgrades
         self.restores = restores
     }
@@ -81,11 +83,15 @@ final class JobDispatcher {
             case .reinitializeFromLeader(let leader):
                 try await provisioner.reinitialize(from: .leader(leader), using: .baseBackup)
             case .checkDivergence(let source): return .divergenceChecked(try await divergence.check(against: source))
-            case .rewind(let source): return try await divergence.rewind(from: source)
+            case .rewind(let source):
+                let outcome = try await divergence.rewind(from: source)
+                if source == .remote, outcome == .succeeded { await publisher.discardHistoryOfReplacedData() }
+                return outcome
             case .majorUpgrade: try await upgrades.coordinator.run(.switching)
             case .restore: try await restores.coordinator.run(.switching)
             case .activateRestoredData: try await restores.coordinator.run(.activating)
             }
+            if job == .reinitialize(from: .remote) { await publisher.discardHistoryOfReplacedData() }
             return .succeeded
         } catch {
             return .failed(error.explanation)

@@ -189,6 +189,15 @@ final class StatusPublisher {
         retainedSlots = RetainedSlots(inherited: cluster.current?.status.retainedSlots ?? [], at: now)
     }
 
+    /// Empties the key `history` if the data that was taken from a standby cluster's source lacks that timeline. The rules
+    /// do that only once PostgreSQL is running, and an operator can promote the cluster before.
+    func discardHistoryOfReplacedData() async {
+        guard lease.isValid, let stored = cluster.current?.history, !stored.rows.isEmpty,
+            await monitor.history(of: stored.current, by: now + Timeouts.query) == nil
+        else { return }
+        _ = await dcs.writeHistory(TimelineHistory(rows: []), over: stored, by: lease.dcsRequestDeadline())
+    }
+
     /// Writes the key `history` from the server's timeline history file.
     func publishHistory() async {
         let stored = cluster.current?.history
