@@ -65,6 +65,23 @@ extension IntegrationTests {
             }
         }
 
+        @Test(arguments: [
+            "head -c 9 %p > ../archive/%f; sleep 25; cp %p ../archive", "(sleep 25; cat) < %p > ../archive/%f",
+        ])
+        func `a stalled copy is not interrupted`(copy: String) async throws {
+            let options = options(duringOutage: "mkdir -p ../archive; rm ../outage; \(copy); exit")
+            try await TestCluster.with(.etcd3, members: [try await Lab.shared.value.ours], options: options) {
+                cluster in
+                let member = try await cluster.waitForLeader()
+                let segments = try await beginOutage(on: member)
+                try #require(try await member.control("restart \(cluster.scope) --force").succeeded)
+                try await eventually("the archive is complete") {
+                    let complete = try await Shell.check("find \(member.dataDirectory)/../archive -size 16M")
+                    return segments.allSatisfy(complete.contains)
+                }
+            }
+        }
+
         @Test func `a restart does not wait for the backlog`() async throws {
             let ours = try await Lab.shared.value.ours
             // Each file takes longer than the shutdown allows for the whole backlog.

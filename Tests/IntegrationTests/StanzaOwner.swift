@@ -1,5 +1,6 @@
 // Only the owner of a stanza writes to it.
 
+import KubernetesTestServer
 import PatroniSupport
 import TestSupport
 import Testing
@@ -118,6 +119,37 @@ extension IntegrationTests {
                 #expect(try await cluster.key("config").contains("backup_owner"))
                 let segment = try await completeSegment(on: member)
                 try await eventually("\(segment) is archived") { try await isArchived(segment, by: member) }
+            }
+        }
+
+        @Test func `on Kubernetes, only a running agent keeps the stanza when its object is re-created`() async throws {
+            var options = InKubernetes.Lock.configmaps.options
+            options.dynamicPostgres = ["parameters: {archive_mode: 'on'}"]
+            try await TestCluster.withKubernetes(options, members: [try await Lab.shared.value.ours]) { cluster, api in
+                let member = try await cluster.waitForLeader()
+                try #require(
+                    try await member.control("backup setup --force --repo \(member.folder)/repository").succeeded)
+                let original = try await Shell.check("cat \(note(of: member))")
+                try await api.remove("configmaps", "\(cluster.scope)-config")
+                try await eventually("the stanza has a new ID", within: .seconds(90)) {
+                    try await Shell.check("cat \(note(of: member))") != original
+                }
+                let own = try await completeSegment(on: member)
+                try await eventually("\(own) is archived") { try await isArchived(own, by: member) }
+
+                // A restored namespace has the volume and the configuration, but another object.
+                try await member.stop()
+                try await api.remove("configmaps", "\(cluster.scope)-config")
+                try member.start()
+                let refused = try await eventually("the server accepts writes", within: .seconds(60)) {
+                    try await completeSegment(on: member)
+                }
+                try await eventually("the other owner is reported", within: .seconds(60)) {
+                    try await member.control("why").output.contains("belongs to another cluster")
+                }
+                #expect(try await !Shell.run("ls \(member.folder)/repository/archive/*/*/*.history").succeeded)
+                #expect(try await member.control("backup setup --force --take-over").succeeded)
+                #expect(try await isArchived(refused, by: member))
             }
         }
 

@@ -25,7 +25,7 @@ extension ModelServer {
     func restartWALReceiver() async -> Bool { false }
     func isShutdownWaitingForSessions() async -> Bool { false }
     func waitForExit() async {}
-    nonisolated func skipArchiveBacklog() {}
+    nonisolated func limitArchiver(skipping limit: StopSupervision.ArchiverLimit) {}
     func suspendSessions() async -> Bool { false }
     func resumeSessions() async {}
     func hasRunningProcesses() async -> Bool { false }

@@ -138,15 +138,14 @@ import Testing
         #expect(Self.steps(&zero, seconds: 0...9) { _ in Look(controlFileState: .shuttingDown) }.isEmpty)
     }
 
-    @Test(arguments: [false, true]) func `a hanging archive command ends the shutdown after a minute`(isHandover: Bool)
-    {
+    @Test(arguments: [false, true]) func `a hanging archive command ends the shutdown`(isHandover: Bool) {
         var stop = Self.supervision()
-        if isHandover { stop.consumers = [:] }
+        if isHandover { (stop.consumers, stop.archiverLimit) = ([:], .stalledFile) }
         var found = Self.steps(&stop, seconds: 0...100) { second in
             Look(controlFileState: second < 20 ? .shuttingDown : .shutDown, archivingFile: second < 10 ? "A" : "B")
         }
-        #expect(found.removeValue(forKey: 70) == .stopImmediately(.archiveCommandStalled))
-        #expect(found.keys.min() == 75, "an immediate stop has its five seconds")
+        #expect(found.removeValue(forKey: isHandover ? 30 : 70) == .stopImmediately(.archiveCommandStalled))
+        #expect(found.keys.min() == (isHandover ? 35 : 75), "an immediate stop has its five seconds")
         var busy = Self.supervision()
         let long = Self.steps(&busy, seconds: 0...200) { second in
             Look(controlFileState: .shutDown, archivingFile: "\(second / 50)")
@@ -156,7 +155,7 @@ import Testing
 
     @Test func `the archive backlog can be skipped once the replicas have all WAL`() {
         var stop = Self.supervision()
-        (stop.consumers, stop.lastFileTimeout) = ([:], .seconds(3))
+        (stop.consumers, stop.archiverLimit) = ([:], .backlog)
         let found = Self.steps(&stop, seconds: 0...103) { second in
             var snapshot = Look(
                 controlFileState: second < 50 ? .shuttingDown : .shutDown, walSenders: second < 100 ? [Self.quiet] : [])
@@ -164,6 +163,14 @@ import Testing
             return snapshot
         }
         #expect(found == [101: .stopArchiver(9), 102: .stopArchiver(9), 103: .stopImmediately(.archiveCommandStalled)])
+    }
+
+    @Test(arguments: [false, true]) func `a command that has begun to copy is never interrupted`(skipsBacklog: Bool) {
+        var stop = Self.supervision()
+        stop.archiverLimit = skipsBacklog ? .backlog : .stalledFile
+        var snapshot = Look(controlFileState: .shutDown, archivingFile: "A")
+        (snapshot.archiverPID, snapshot.isArchivingUnsafeToInterrupt) = (9, true)
+        #expect(Self.steps(&stop, seconds: 0...3600) { _ in snapshot }.values.allSatisfy { $0 == .stopArchiver(9) })
     }
 
     @Test func `a frozen server is killed: it could go on any moment`() {
@@ -184,6 +191,7 @@ import Testing
     @Test(arguments: [
         Look(controlFileState: .inProduction, clientCount: 1), Look(controlFileState: .inProduction),
         Look(controlFileState: .shuttingDown), Look(controlFileState: .inArchiveRecovery), Look(controlFileState: nil),
+        Look(controlFileState: .shutDown, archivingFile: "A"),
     ])
     func `no slow step ends the shutdown for a handover`(snapshot: Look) {
         var stop = Self.supervision()

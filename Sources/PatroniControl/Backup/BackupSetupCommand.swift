@@ -91,6 +91,7 @@ struct BackupSetupCommand: ControlCommand {
 
         let hasOwner = checks[leader.name]?.isManaged ?? (settings.repository != nil)
         if hasOwner { try await Self.storeOwnerID(of: proposal, in: view, session) }
+        if isTakeover { session.terminal.printLine("Taking over the stanza, and archiving the leader's WAL.") }
         if isNew || hasOwner { try await Self.claim(proposal, settings, isNew: isNew, in: view, session) }
         try await Self.store(proposal, in: view, session)
         if needsRestart {

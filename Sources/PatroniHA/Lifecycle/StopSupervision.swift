@@ -28,6 +28,8 @@ package struct StopSupervision: Sendable, Hashable {
         /// The WAL file that is being archived.
         package var archivingFile: String?
         package var archiverPID: Int32?
+        /// Whether terminating `archive_command` now might leave a part of a file in the archive.
+        package var isArchivingUnsafeToInterrupt = false
         /// Whether the only server process is a checkpointer that is not writing a checkpoint.
         package var hasOnlyIdleCheckpointer = false
         /// Whether a client session is suspended by SIGSTOP.
@@ -91,8 +93,22 @@ package struct StopSupervision: Sendable, Hashable {
     /// first signal the sender tries to notify its replica.
     package static let resignalInterval: Duration = .seconds(1)
 
-    /// How long the archiver continues with its backlog if ``lastFileTimeout`` is set.
-    package static let backlogTimeout: Duration = .seconds(1)
+    /// The work of the archiver that a shutdown does not wait for. The member archives that WAL after its next start,
+    /// even as a replica.
+    package enum ArchiverLimit: Sendable, Hashable {
+        /// A file that takes longer than a working archive needs.
+        case stalledFile
+        /// Everything after the current file, and that file too unless it is archived promptly.
+        case backlog
+    }
+
+    /// How long a shutdown that is not a handover waits for one WAL file to be archived once only the archiver remains.
+    package static let archiveTimeout: Duration = .seconds(60)
+    private static let stalledFileTimeout: Duration = .seconds(20)
+    /// With ``ArchiverLimit/backlog``, how long the archiver begins new files once it is the only process that remains.
+    private static let backlogTimeout: Duration = .seconds(1)
+    /// With ``ArchiverLimit/backlog``, how long the archiver can be the only process that remains.
+    private static let lastFileTimeout: Duration = .seconds(3)
 
     /// When the shutdown was requested.
     package var requestedAt: Moment
@@ -103,11 +119,8 @@ package struct StopSupervision: Sendable, Hashable {
     /// Set for a handover, after which the receivers cannot get the remaining WAL from this server. Only the WAL
     /// senders with these PIDs can then be terminated.
     package var consumers: [Int32: ReplicationConsumer]?
-    /// How long one WAL file can take to be archived once only the archiver remains. The member then archives the file
-    /// after its next start, even as a replica.
-    package var archiveTimeout: Duration = .seconds(60)
-    /// Set if the shutdown need not wait for all WAL to be archived. It limits the time for which only the archiver remains.
-    package var lastFileTimeout: Duration?
+    /// Nil while a promotion might depend on the archive.
+    package var archiverLimit: ArchiverLimit?
     private var onlyArchiverSince: Moment?
     private var immediateShutdownSince: Moment?
     private var walSenderProgress: [Int32: WALSenderProgress] = [:]
@@ -153,7 +166,7 @@ package struct StopSupervision: Sendable, Hashable {
             immediateShutdownSince = now
             return cause == .processesFrozen ? .kill(cause) : .stopImmediately(cause)
         }
-        if lastFileTimeout != nil, let archiver = snapshot.archiverPID, let onlyArchiverSince,
+        if archiverLimit == .backlog, let archiver = snapshot.archiverPID, let onlyArchiverSince,
             now - onlyArchiverSince >= Self.backlogTimeout
         {
             return .stopArchiver(archiver)
@@ -178,10 +191,15 @@ package struct StopSupervision: Sendable, Hashable {
         // checkpointer.
         if let idleInRecoverySince, now - idleInRecoverySince >= blockageTimeout { return .interruptedCrashRestart }
         // `pg_control` already shows "shut down", so an immediate shutdown causes no crash recovery.
-        guard let onlyArchiverSince else { return nil }
-        if let lastFileTimeout { return now - onlyArchiverSince >= lastFileTimeout ? .archiveCommandStalled : nil }
-        guard let fileBeingArchived else { return nil }
-        return now - fileBeingArchived.since >= archiveTimeout ? .archiveCommandStalled : nil
+        guard let onlyArchiverSince, !snapshot.isArchivingUnsafeToInterrupt else { return nil }
+        let timeOnFile = fileBeingArchived.map { now - $0.since } ?? .zero
+        let isStalled =
+            switch archiverLimit {
+            case .backlog: now - onlyArchiverSince >= Self.lastFileTimeout
+            case .stalledFile: timeOnFile >= Self.stalledFileTimeout
+            case nil: consumers == nil && timeOnFile >= Self.archiveTimeout
+            }
+        return isStalled ? .archiveCommandStalled : nil
     }
 
     private mutating func record(_ snapshot: ProcessSnapshot, _ now: Moment) {

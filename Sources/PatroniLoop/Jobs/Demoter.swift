@@ -81,7 +81,7 @@ final class Demoter {
     private func demoteToStandbyCluster(isolation: isolated any Actor = #isolation) async throws(JobFailure) {
         let isArchiving = await archiver.isArchiving(by: now + .seconds(5))
         let isStreamed = isArchiving ? await isStreamingToOtherSite() : false
-        if isStreamed { postmaster.skipArchiveBacklog() }
+        if isStreamed { postmaster.limitArchiver(skipping: .backlog) }
         try await shutdown.stopForDemotion(.becomingStandbyCluster(isArchiving: isArchiving))
         if isStreamed { return log.info("not archiving the last WAL segment, because the other site has streamed it") }
         guard isArchiving else {

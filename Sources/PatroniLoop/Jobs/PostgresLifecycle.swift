@@ -137,7 +137,7 @@ final class PostgresLifecycle {
         defer { monitoring.cancel() }
         if postgres.status.isPrimary { await checkpointer.checkpointBeforeStop() }
         await citusWorker.pauseClients()
-        postmaster.skipArchiveBacklog()
+        postmaster.limitArchiver(skipping: .backlog)
         try await postmaster.stop(.fast, by: nil)
         monitoring.cancel()
         if await monitoring.value { throw JobFailure("the leader lock was released during the shutdown") }

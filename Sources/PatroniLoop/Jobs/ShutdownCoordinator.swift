@@ -196,8 +196,9 @@ final class ShutdownCoordinator {
     private func releaseLock(
         at position: LSN?, after observation: Observation, isolation: isolated any Actor = #isolation
     ) async -> WriteOutcome {
-        // The successor has all WAL, and might need this server as its synchronous standby.
-        if !observation.isAgentShuttingDown { postmaster.skipArchiveBacklog() }
+        // The successor has all WAL, and might need this server as its synchronous standby. An agent that exits might
+        // never return to archive its backlog.
+        postmaster.limitArchiver(skipping: observation.isAgentShuttingDown ? .stalledFile : .backlog)
         return await leaseKeeper.release(lastLSN: position)
     }
 

@@ -17,9 +17,9 @@ package protocol PostmasterControl: Sendable {
     ///
     /// If `requestDeadline` is set, `before_stop` and the other preparations end before that time.
     func stopKeepingWALSenders(of members: [MemberName], requestBy requestDeadline: Moment?) async throws(JobFailure)
-    /// Lets the current or next fast shutdown end before PostgreSQL has archived all WAL. Call it only if the server will
-    /// be started again, which resumes the archiving, and if no promotion depends on the archive.
-    func skipArchiveBacklog()
+    /// Lets the current or next fast shutdown end before PostgreSQL has archived all WAL. Call it only if no promotion
+    /// depends on the archive.
+    func limitArchiver(skipping limit: StopSupervision.ArchiverLimit)
     /// Returns whether the server has stopped, or is in a fast shutdown with no process left that could commit. Such a
     /// server is allowed to outlive the lease. Call it only if the server is meant to stop.
     func isFenced() async -> Bool

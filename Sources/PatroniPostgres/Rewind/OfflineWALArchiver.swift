@@ -14,8 +14,7 @@ struct OfflineWALArchiver: Sendable {
 
     /// The time allowed for archiving one file, before the extension for its size. A working archive needs less for a
     /// segment of the default size.
-    static let workingArchiveTimeout = Duration.seconds(20)
-    var baseTimeout = Self.workingArchiveTimeout
+    var baseTimeout: Duration = .seconds(20)
     /// The slowest accepted transfer rate in bytes per second. The timeout is extended in proportion to the file size.
     private static let minimumBytesPerSecond = 4 << 20
 

@@ -29,6 +29,23 @@ package enum ArchiveCommand {
         }
         return out
     }
+
+    /// Returns false only if the archiver runs a command whose processes have neither opened a WAL file nor written
+    /// anything. An archiver without a command might be running an `archive_library`. This call blocks.
+    static func hasBegunCopy(under archiver: Int32) -> Bool {
+        func hasBegunCopy(_ pid: Int32) -> Bool {
+            let descriptors = FilePath("/proc/\(pid)/fd")
+            // The counter includes the children that have exited.
+            guard (try? FileReading.text(FilePath("/proc/\(pid)/io")))?.contains("\nwchar: 0\n") == true,
+                let names = try? FileReading.entryNames(in: descriptors)
+            else { return true }
+            let files = names.compactMap { FileReading.linkTarget(descriptors.appending($0))?.fileName }
+            return files.contains(where: OfflineWALArchiver.isArchivable)
+                || ProcessTable.children(of: pid).contains { hasBegunCopy($0.pid) }
+        }
+        let commands = ProcessTable.children(of: archiver)
+        return commands.isEmpty || commands.contains { hasBegunCopy($0.pid) }
+    }
 }
 
 extension PostgresBinaries {

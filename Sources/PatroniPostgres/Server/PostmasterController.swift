@@ -74,7 +74,7 @@ struct PostmasterController {
     }
 
     func start(_ start: StartupRole, timeout: Duration) async throws(JobFailure) {
-        shutdown.setSkipsArchiveBacklog(false)
+        shutdown.setArchiverLimit(nil)
         try await launcher.start(as: start, timeout: timeout)
     }
 
@@ -86,7 +86,7 @@ struct PostmasterController {
         try await stop(.fast, by: nil, requestBy: requestDeadline, keepingWALSendersOf: members)
     }
 
-    nonisolated func skipArchiveBacklog() { shutdown.setSkipsArchiveBacklog(true) }
+    nonisolated func limitArchiver(skipping limit: StopSupervision.ArchiverLimit) { shutdown.setArchiverLimit(limit) }
 
     func isFenced() async -> Bool { await tracker.postmaster?.isFenced() ?? false }
 
@@ -128,7 +128,7 @@ struct PostmasterController {
     )
         async throws(JobFailure)
     {
-        defer { shutdown.setSkipsArchiveBacklog(false) }
+        defer { shutdown.setArchiverLimit(nil) }
         await adoptRunningServer(by: time.now + .seconds(2))
         guard let postmaster = tracker.postmaster else {
             if let error = tracker.postmasterLookupError { throw JobFailure("could not stop PostgreSQL: \(error)") }

@@ -23,7 +23,7 @@ final class ShutdownSupervisor {
 
     /// The postmaster whose sessions ``suspendSessions(of:)`` has suspended.
     private var fencedServer: Postmaster?
-    private nonisolated let skipsArchiveBacklog = Mutex(false)
+    private nonisolated let archiverLimit = Mutex<StopSupervision.ArchiverLimit?>(nil)
 
     private let instance: LocalInstance
     private let time: any TimeSource
@@ -52,18 +52,14 @@ final class ShutdownSupervisor {
         try await wait.value.get()
     }
 
-    /// Implements ``PostmasterControl/skipArchiveBacklog()``.
-    nonisolated func setSkipsArchiveBacklog(_ isSkipped: Bool) { skipsArchiveBacklog.withLock { $0 = isSkipped } }
+    /// Implements ``PostmasterControl/limitArchiver(skipping:)``.
+    nonisolated func setArchiverLimit(_ limit: StopSupervision.ArchiverLimit?) { archiverLimit.withLock { $0 = limit } }
 
-    /// pgBackRest stores a file atomically. Another command might leave a part of the file in the archive if it is
-    /// interrupted, so it gets more time.
-    private var isArchivingAtomic: Bool {
-        instance.settings.parameters["archive_command"]?.string?.contains("pgbackrest ") == true
-    }
-
-    private var lastFileTimeout: Duration? {
-        guard skipsArchiveBacklog.withLock({ $0 }) else { return nil }
-        return isArchivingAtomic ? .seconds(2) : OfflineWALArchiver.workingArchiveTimeout
+    /// pgBackRest stores a file atomically. Many other commands would refuse to replace their own partial file.
+    private func isUnsafeToInterrupt(archiver: Int32?) async -> Bool {
+        let command = instance.settings.parameters["archive_command"]?.string ?? ""
+        guard let archiver, !command.contains("pgbackrest ") else { return false }
+        return await offPool { ArchiveCommand.hasBegunCopy(under: archiver) }
     }
 
     /// Implements ``PostmasterControl/suspendSessions()``.
@@ -114,7 +110,6 @@ final class ShutdownSupervisor {
         var supervision = StopSupervision(mode, requestedAt: time.now, settings: instance.cluster, isPrimary: isPrimary)
         // If no other member is waiting to take over, as in a restart, a crash would only add a crash recovery (HA-147).
         if consumers == nil, mode != .immediate { supervision.stopTimeout = nil }
-        if isArchivingAtomic { supervision.archiveTimeout = OfflineWALArchiver.workingArchiveTimeout }
         supervision.consumers = consumers?.mapValues(\.progress)
         var senderWarningDue: Moment? = consumers != nil ? time.now + StopSupervision.stallTimeout : nil
         var slownessWarningDue = time.now + instance.cluster.ttl
@@ -141,7 +136,8 @@ final class ShutdownSupervisor {
                 slownessWarningDue = time.now + .seconds(300)
                 await logSlowShutdown(of: server)
             }
-            supervision.lastFileTimeout = lastFileTimeout
+            snapshot.isArchivingUnsafeToInterrupt = await isUnsafeToInterrupt(archiver: snapshot.archiverPID)
+            supervision.archiverLimit = archiverLimit.withLock { $0 }
             switch supervision.nextStep(for: snapshot, at: time.now) {
             case .wait: break
             case .stopArchiver(let pid): await server.terminateChildren([pid])

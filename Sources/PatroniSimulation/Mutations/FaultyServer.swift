@@ -170,7 +170,9 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
     func checkpoint(by deadline: Moment) async throws(JobFailure) { try await inner.checkpoint(by: deadline) }
     func terminateWALSenders(of members: [MemberName]) async { await inner.terminateWALSenders(of: members) }
     func isShutdownWaitingForSessions() async -> Bool { await inner.isShutdownWaitingForSessions() }
-    nonisolated func skipArchiveBacklog() { inner.skipArchiveBacklog() }
+    nonisolated func limitArchiver(skipping limit: StopSupervision.ArchiverLimit) {
+        inner.limitArchiver(skipping: limit)
+    }
     func waitForExit() async { await inner.waitForExit() }
     func suspendSessions() async -> Bool { await inner.suspendSessions() }
     func resumeSessions() async { await inner.resumeSessions() }

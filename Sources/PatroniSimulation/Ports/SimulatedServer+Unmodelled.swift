@@ -2,6 +2,7 @@
 
 import PatroniClusterModel
 import PatroniDiagnostics
+import PatroniHA
 import PatroniPorts
 import PatroniSupport
 
@@ -12,7 +13,7 @@ extension SimulatedServer {
     func isArchiving(by deadline: Moment) async -> Bool { false }
     func canSkipTimelines(by deadline: Moment) async -> Bool { true }
     func streamingReplicaNames(by deadline: Moment) async -> [String] { [] }
-    nonisolated func skipArchiveBacklog() {}
+    nonisolated func limitArchiver(skipping limit: StopSupervision.ArchiverLimit) {}
     func switchWALSegment(by deadline: Moment) async {}
     func archiveShutdownSegment(by deadline: Moment) async throws(JobFailure) {}
     func checkLiveness(by deadline: Moment) async -> PrimaryLiveness { .noSignOfLife }
