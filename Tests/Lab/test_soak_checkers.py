@@ -269,8 +269,8 @@ class FallbackTests(unittest.TestCase):
             spans = span('reinit', 1, 9, cloned), span('kill-node', 5, 15, 'c')
             self.assertEqual(fails(Fallbacks, system([write('a', 0)], events=events), *spans), expected)
 
-    def test_a_duplicate_timeline_id_excuses_only_the_members_of_a_drill(self):
-        self.assertFalse(self.fails(DUPLICATE_TIMELINE, span('standby-drill', 1, 22, 'c, d')))
+    def test_a_drill_does_not_excuse_a_duplicate_timeline_id(self):
+        self.assertTrue(self.fails(DUPLICATE_TIMELINE, span('standby-drill', 1, 22, 'c, d')))
         self.assertTrue(self.fails(DUPLICATE_TIMELINE, span('standby-drill', 1, 22, 'd, e')))
 
     def test_a_base_backup_does_not_hide_a_broken_delta_restore(self):
