@@ -26,9 +26,7 @@ struct ArchiveContinuity: Sendable {
         if let timeline = try await conflictingTimeline() { return HistoryFile.path(of: timeline, in: "").fileName }
         // Promotions at the same LSN have equal history files. pgBackRest compares a file that it already has.
         guard let last = archive.segments.first(where: lineage.contains) else { return nil }
-        let repair = ArchiveRepair(
-            pgBackRest: stanza.pgBackRest.archivingSynchronously, primary: primary, walDirectory: stanza.walDirectory,
-            workDirectory: stanza.workDirectory)
+        let repair = ArchiveRepair(of: stanza, on: primary, using: stanza.pgBackRest)
         do { _ = try await repair.push(last) } catch  where error.exitStatus == PgBackRest.duplicateStatus {
             return last.description
         }

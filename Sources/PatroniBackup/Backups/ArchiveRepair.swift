@@ -10,10 +10,15 @@ import SystemPackage
 /// A replica marks every streamed segment as archived. If the primary fails before it has archived a segment, the
 /// promoted replica therefore never archives it, and no recovery can pass that point.
 struct ArchiveRepair: Sendable {
-    let pgBackRest: PgBackRest
-    let primary: PrimaryState
-    let walDirectory: FilePath
-    let workDirectory: FilePath
+    private let pgBackRest: PgBackRest
+    private let primary: PrimaryState
+    private let walDirectory: FilePath
+    private let workDirectory: FilePath
+
+    init(of stanza: MemberStanza, on primary: PrimaryState, using pgBackRest: PgBackRest) {
+        (self.pgBackRest, self.primary) = (pgBackRest.archivingSynchronously, primary)
+        (walDirectory, workDirectory) = (stanza.walDirectory, stanza.workDirectory)
+    }
 
     struct Outcome: Sendable {
         var archivedFiles: [String] = []

@@ -270,10 +270,7 @@ package actor BackupService {
         }
         var repairError: BackupError?
         if !isVerified, primary.archivingObstacle == nil {
-            let repair = ArchiveRepair(
-                pgBackRest: stanza.writer.archivingSynchronously, primary: primary,
-                walDirectory: stanza.walDirectory,
-                workDirectory: stanza.workDirectory)
+            let repair = ArchiveRepair(of: stanza, on: primary, using: stanza.writer)
             // A failed repair does not prevent a backup, which also expires old WAL.
             var outcome = ArchiveRepair.Outcome()
             do throws(BackupError) {

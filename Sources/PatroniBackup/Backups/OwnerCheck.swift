@@ -30,8 +30,8 @@ struct OwnerCheck: Sendable {
         return try write(
             """
             status=1
-            if owner=$(\(command) \(logging) repo-get \(Self.quoted(note))); then
-                case $owner in *\(Self.quoted(JSON.string(id).text()))*) run "$@" ;; esac
+            if owner=$(\(command) \(logging) repo-get \(note.quotedForShell)); then
+                case $owner in *\(JSON.string(id).text().quotedForShell)*) run "$@" ;; esac
                 \(printError("belongs to another cluster"))
                 status=\(MemberBackupSettings.otherOwnerStatus)
             fi
@@ -51,13 +51,11 @@ struct OwnerCheck: Sendable {
         }
     }
 
-    private var command: String { pgBackRest.commandLine.map(Self.quoted).joined(separator: " ") }
+    private var command: String { pgBackRest.commandLine.map(\.quotedForShell).joined(separator: " ") }
 
     private func printError(_ text: String) -> String {
-        "echo \(Self.quoted("ERROR: stanza \"\(pgBackRest.stanza)\" \(text)")) >&2"
+        "echo " + "ERROR: stanza \"\(pgBackRest.stanza)\" \(text)".quotedForShell + " >&2"
     }
-
-    private static func quoted(_ word: String) -> String { "'" + word.escaping(["'": "'\\''"]) + "'" }
 
     private func write(_ check: String) throws(FileError) -> Bool {
         let text = """

@@ -134,9 +134,7 @@ struct StanzaSetup: Sendable {
         let info = try await stanza.pgBackRest.info()
         let (database, primary) = (try stanza.currentDatabase(in: info), try await PrimaryState(of: member.postgres))
         let latest = info.backups(of: database).last { primary.lineage.contains($0.stopSegment) }
-        let repair = ArchiveRepair(
-            pgBackRest: stanza.pgBackRest.archivingSynchronously, primary: primary, walDirectory: stanza.walDirectory,
-            workDirectory: stanza.workDirectory)
+        let repair = ArchiveRepair(of: stanza, on: primary, using: stanza.pgBackRest)
         _ = try await repair.run(in: database, from: latest?.startSegment)
     }
 

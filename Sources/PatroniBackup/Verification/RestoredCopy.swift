@@ -84,7 +84,7 @@ struct RestoredCopy: Sendable {
             + ["-p", "5432", "-U", user, "-d", "postgres"]
         return words.map { word in
             word.allSatisfy { $0.isLetter || $0.isNumber || "/._-".contains($0) }
-                ? word : "'\(word.escaping(["'": "'\\''"]))'"
+                ? word : word.quotedForShell
         }.joined(separator: " ")
     }
 

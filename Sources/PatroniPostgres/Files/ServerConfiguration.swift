@@ -22,7 +22,7 @@ package struct DesiredConfiguration: Sendable, Hashable {
     /// Whether `hot_standby_feedback` is forced on. Logical slots require it on this node and on its upstream
     /// (CFG-252).
     var enforcesHotStandbyFeedback = false
-    /// Whether `wal_keep_size` is lifted for an ``ArchiveBacklog``.
+    /// Whether `wal_keep_size` is unlimited, for an ``ArchiveBacklog`` or until a rewind.
     var keepsAllWAL = false
     /// Whether the signal files and postgresql.auto.conf are left unchanged, because the restored backup has its own
     /// recovery settings (HA-060).

@@ -101,9 +101,7 @@ final class ArchiveBacklog {
         let (archiver, pending) = (archiver, await archiver.pendingFiles())
         for file in pending {
             guard !isPrimary, ending == nil else { return }
-            let result = try? await base.instance.binaries.runArchiveCommand(
-                ArchiveCommand.expand(command, path: "pg_wal/\(file)", file: file), in: archiver.files.dataDirectory,
-                by: time.now + Self.fileTimeout)
+            let result = try? await archiver.result(of: command, for: file, by: time.now + Self.fileTimeout)
             guard result?.isSuccess == true else { return await recordFailure(result, on: file) }
             await archiver.markDone(file)
         }

@@ -82,12 +82,15 @@ struct OfflineWALArchiver: Sendable {
     }
 
     private func run(_ command: String, for file: String, by deadline: Moment) async throws(ProgramError) -> String? {
-        // As in PostgreSQL, the path is relative, so that the shell does not interpret the name of the data directory.
-        let line = ArchiveCommand.expand(command, path: "pg_wal/\(file)", file: file)
-        logger.info("Trying to archive \(file): \(line)")
-        // The command can use relative paths (HA-402).
-        let result = try await binaries.runArchiveCommand(line, in: files.dataDirectory, by: deadline)
+        logger.info("Trying to archive \(file): \(ArchiveCommand.expand(command, forArchiving: file))")
+        let result = try await result(of: command, for: file, by: deadline)
         return result.isSuccess ? nil : result.errorSummary
+    }
+
+    /// Runs the archive command for one file, without logging. The command can use relative paths (HA-402).
+    func result(of command: String, for file: String, by deadline: Moment) async throws(ProgramError) -> ProgramResult {
+        try await binaries.runArchiveCommand(
+            ArchiveCommand.expand(command, forArchiving: file), in: files.dataDirectory, by: deadline)
     }
 
     /// Returns the WAL files that are waiting to be archived (`.ready`). They are sorted as PostgreSQL's archiver sorts

@@ -30,6 +30,11 @@ package enum ArchiveCommand {
         return out
     }
 
+    /// As in PostgreSQL, the path is relative, so that the shell does not interpret the name of the data directory.
+    static func expand(_ template: String, forArchiving file: String) -> String {
+        expand(template, path: "pg_wal/\(file)", file: file)
+    }
+
     /// Returns false only if the archiver runs a command whose processes have neither opened a WAL file nor written
     /// anything. An archiver without a command might be running an `archive_library`. This call blocks.
     static func hasBegunCopy(under archiver: Int32) -> Bool {

@@ -136,7 +136,10 @@ final class ShutdownSupervisor {
                 slownessWarningDue = time.now + .seconds(300)
                 await logSlowShutdown(of: server)
             }
-            snapshot.isArchivingUnsafeToInterrupt = await isUnsafeToInterrupt(archiver: snapshot.archiverPID)
+            // The archiver is not interrupted before the shutdown checkpoint, and the check scans all processes.
+            if control?.state.isUnclean != true {
+                snapshot.isArchivingUnsafeToInterrupt = await isUnsafeToInterrupt(archiver: snapshot.archiverPID)
+            }
             supervision.archiverLimit = archiverLimit.withLock { $0 }
             switch supervision.nextStep(for: snapshot, at: time.now) {
             case .wait: break
