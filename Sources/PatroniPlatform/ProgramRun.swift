@@ -21,6 +21,8 @@ package struct ProgramRun: Sendable {
     package var consumesErrorLine: (@Sendable (String) -> Bool)?
     /// The run times out if captured standard output has no new line for this long.
     package var stallTimeout: Duration?
+    /// Receives the PID. While it returns true, neither the deadline nor a cancellation terminates the program.
+    package var isUnsafeToInterrupt: (@Sendable (Int32) async -> Bool)?
 
     private var executable: String { commandLine.first ?? "" }
 
@@ -56,7 +58,9 @@ package struct ProgramRun: Sendable {
         let process = try start(path, with: pipes)
         pipes.closeChildEnds()
         let reading = Task { await pipes.communicate() }
-        if await waitForExit(of: process, by: deadline, lastLine), !Task.isCancelled {
+        var isComplete = await waitForExit(of: process, by: deadline, lastLine) && !Task.isCancelled
+        if !isComplete { isComplete = await waitWhileUnsafeToInterrupt(process) }
+        if isComplete {
             let ending = ProgramResult.Termination(waitStatus: process.waitStatus ?? Self.unknownWaitStatus)
             // If a signal killed the process, kill the other processes in its session too, because its children would
             // otherwise keep running. For example, the child of pg_basebackup would keep writing WAL files.
@@ -90,6 +94,18 @@ package struct ProgramRun: Sendable {
             if await process.waitForExit(by: limit) { return true }
         } while !Task.isCancelled && SystemClock().now < limit
         return false
+    }
+
+    /// Returns whether the process has exited during the wait.
+    private func waitWhileUnsafeToInterrupt(_ process: ProcessHandle) async -> Bool {
+        guard let isUnsafeToInterrupt else { return false }
+        // In a cancelled task, every wait would return at once.
+        return await Task {
+            while await isUnsafeToInterrupt(process.pid) {
+                if await process.waitForExit(by: SystemClock().now + .seconds(1)) { return true }
+            }
+            return false
+        }.value
     }
 
     /// Returns the path of the executable. This call blocks if the file system hangs.

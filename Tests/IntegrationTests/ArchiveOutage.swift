@@ -82,6 +82,32 @@ extension IntegrationTests {
             }
         }
 
+        @Test func `an agent that exits completes the current file of its backlog`() async throws {
+            let ours = try await Lab.shared.value.ours
+            let copy =
+                "mkdir -p ../archive; head -c 9 %p > ../archive/%f; rm ../outage ../slow; sleep 15; cp %p ../archive"
+            let options = options(duringOutage: "test -e ../slow || exit 1; \(copy); exit")
+            try await TestCluster.with(.etcd3, members: [ours, ours], options: options) { cluster in
+                let old = try await cluster.waitForLeader()
+                try await cluster.becomeHealthy()
+                let segments = try await beginOutage(on: old)
+                let new = try #require(try await cluster.replicas().first)
+                try #require(try await old.control("switchover --force --candidate \(new.name)").succeeded)
+                try await cluster.waitForStreaming(old)
+                let archive = "\(old.dataDirectory)/../archive"
+                try await Shell.check("touch \(old.dataDirectory)/../slow")
+                try await eventually("a copy has begun") { try await !Shell.check("find \(archive) -size 9c").isEmpty }
+
+                try await old.stop()
+                #expect(try await Shell.check("find \(archive) -size 9c").isEmpty)
+                try old.start()
+                try await eventually("the archive is complete") {
+                    let complete = try await Shell.check("find \(archive) -size 16M")
+                    return segments.allSatisfy(complete.contains)
+                }
+            }
+        }
+
         @Test func `a restart does not wait for the backlog`() async throws {
             let ours = try await Lab.shared.value.ours
             // Each file takes longer than the shutdown allows for the whole backlog.

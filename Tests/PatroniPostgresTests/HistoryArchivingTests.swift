@@ -139,10 +139,30 @@ import Testing
         try await withWaitingFiles { archiving in
             var archiving = archiving
             archiving.baseTimeout = .milliseconds(300)
-            await archiving.archiveReadyFiles(command: "echo %f >> asked; exec sleep 3600", by: .distantFuture)
-            let (asked, marks) = (try FileReading.text(FilePath(data + "/asked")), try marks())
-            #expect(asked == history + "\n")
+            await archiving.archiveReadyFiles(command: "touch asked.%f; exec sleep 3600", by: .distantFuture)
+            let asked = try FileReading.entryNames(in: FilePath(data)).filter { $0.hasPrefix("asked.") }
+            let marks = try marks()
+            #expect(asked == ["asked." + history])
             #expect(marks == [segment + ".ready", history + ".ready"].sorted())
+        }
+    }
+
+    @Test(arguments: [true, false])
+    func `a copy that has begun outlasts a timeout and a cancellation`(isCancelled: Bool) async throws {
+        try await withWaitingFiles { archiving in
+            var archiving = archiving
+            archiving.baseTimeout = isCancelled ? .seconds(60) : .seconds(1)
+            let copy = FilePath("\(data)/archived.\(history)")
+            let task = Task { [archiving] in
+                await archiving.archiveReadyFiles(
+                    command: "(sleep 2; cat) < %p > archived.%f", by: .distantFuture)
+            }
+            try await eventually("the copy has begun") { FileReading.exists(copy) }
+            if isCancelled { task.cancel() }
+            await task.value
+            let (contents, marks) = (try FileReading.text(copy), try marks())
+            #expect(contents == "x")
+            #expect(marks.contains(history + ".done"))
         }
     }
 

@@ -61,10 +61,12 @@ package struct PostgresBinaries: Sendable, Hashable {
     /// applies if `output` is nil.
     package func run(
         _ executable: String, _ arguments: [String], environment: [String: String] = [:], input: String? = nil,
-        output: ProgramOutput? = nil, by deadline: Moment
+        output: ProgramOutput? = nil, by deadline: Moment,
+        isUnsafeToInterrupt: (@Sendable (Int32) async -> Bool)? = nil
     ) async throws(ProgramError) -> ProgramResult {
         let words = commandPrefix + [executable] + arguments
-        let run = ProgramRun(words, environment: environment, input: input, output: output ?? defaultOutput)
+        var run = ProgramRun(words, environment: environment, input: input, output: output ?? defaultOutput)
+        run.isUnsafeToInterrupt = isUnsafeToInterrupt
         return try await run.result(by: deadline)
     }
 }

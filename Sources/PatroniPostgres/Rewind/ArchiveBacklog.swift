@@ -23,7 +23,6 @@ final class ArchiveBacklog {
     /// The value of `wal_keep_size` in megabytes that keeps all WAL.
     nonisolated static let unlimitedKeepSize = String(Int32.max)
     private static let pollInterval = Duration.seconds(5)
-    private static let fileTimeout = Duration.seconds(600)
 
     private let base: BaseComponents
     private var monitoredPID: Int32?
@@ -47,6 +46,14 @@ final class ArchiveBacklog {
         do throws(FileError) {
             try await offPool { () throws(FileError) in try AtomicFile.write(marker(in: files), "") }
         } catch { log.warning("could not keep the WAL that has not been archived: \(error)") }
+    }
+
+    /// Call it after a shutdown. Like a primary's shutdown, it waits for the file that is being archived.
+    static func waitForCurrentFile(of instance: LocalInstance, log: Logger, by deadline: Moment) async {
+        let files = ServerFiles(instance.settings)
+        guard await offPool(by: deadline, { exists(in: files) }) == true else { return }
+        await OfflineWALArchiver(files: files, binaries: instance.binaries, logger: log).waitForCurrentFile(
+            by: deadline)
     }
 
     /// Works on the backlog in the background, for as long as the server runs.
@@ -101,9 +108,8 @@ final class ArchiveBacklog {
         let (archiver, pending) = (archiver, await archiver.pendingFiles())
         for file in pending {
             guard !isPrimary, ending == nil else { return }
-            let result = try? await archiver.result(of: command, for: file, by: time.now + Self.fileTimeout)
+            let result = try? await archiver.result(of: command, for: file, by: .distantFuture)
             guard result?.isSuccess == true else { return await recordFailure(result, on: file) }
-            await archiver.markDone(file)
         }
         base.log.info("archived the WAL that was left from this member's time as the primary")
         ending = .done

@@ -17,15 +17,41 @@ struct OfflineWALArchiver: Sendable {
     var baseTimeout: Duration = .seconds(20)
     /// The slowest accepted transfer rate in bytes per second. The timeout is extended in proportion to the file size.
     private static let minimumBytesPerSecond = 4 << 20
+    /// The shell has the role of PostgreSQL's archiver. It records the success itself, because a command that outlives a
+    /// crashed agent would otherwise be repeated, and many commands refuse to archive a file twice.
+    private static let script = """
+        cd "$1" && (line=$2; set --; eval "$line") && { [ ! -e "$3.ready" ] || mv "$3.ready" "$3.done"; }
+        """
 
     /// Archives the pending files if that is possible without a running server, and otherwise logs a warning.
     func archivePending(_ archive: ArchiveMethod, by deadline: Moment) async {
+        await waitForCurrentFile(by: deadline)
         switch archive {
         case .off: return
         case .command(let command): await archiveReadyFiles(command: command, by: deadline)
         case .libraryOrUnconfigured:
             await warnAboutPendingFiles("archive_library is used or archive_command is not set")
         case .unknown: await warnAboutPendingFiles("could not read archive_command with \"postgres -C\"")
+        }
+    }
+
+    /// Waits for a command that is unsafe to interrupt, even if an earlier agent process has started it.
+    func waitForCurrentFile(by deadline: Moment) async {
+        let directory = files.dataDirectory
+        let shells = await offPool { () -> [(pid: Int32, command: String)] in
+            ProcessTable.all().filter { $0.sessionID == $0.pid }.compactMap {
+                let words = ProcessTable.commandLine(of: $0.pid)
+                guard words.count == 7, words[2] == Self.script, words[4] == directory.string,
+                    ProcessTable.sharesFiles(at: directory, with: $0.pid)
+                else { return nil }
+                return ($0.pid, words[5])
+            }
+        }
+        for (pid, command) in shells {
+            guard let shell = ProcessHandle(pid: pid), await ArchiveCommand.isUnsafeToInterrupt(command, under: pid)
+            else { continue }
+            logger.info("waiting for archive_command (PID \(pid)), because an interruption might leave a partial file")
+            _ = await shell.waitForExit(by: deadline, time: time)
         }
     }
 
@@ -46,8 +72,6 @@ struct OfflineWALArchiver: Sendable {
             do throws(ProgramError) {
                 if let problem = try await run(command, for: file, by: limit) {
                     logger.info("Failed to archive WAL segment \(file): \(problem)")
-                } else {
-                    await markDone(file)
                 }
             } catch {
                 if case .timedOut = error {
@@ -87,10 +111,14 @@ struct OfflineWALArchiver: Sendable {
         return result.isSuccess ? nil : result.errorSummary
     }
 
-    /// Runs the archive command for one file, without logging. The command can use relative paths (HA-402).
+    /// Runs the archive command for one file, and marks the file `.done`. The command can use relative paths (HA-402).
+    /// A command that is unsafe to interrupt outlasts the deadline and a cancellation.
     func result(of command: String, for file: String, by deadline: Moment) async throws(ProgramError) -> ProgramResult {
-        try await binaries.runArchiveCommand(
-            ArchiveCommand.expand(command, forArchiving: file), in: files.dataDirectory, by: deadline)
+        let line = ArchiveCommand.expand(command, forArchiving: file)
+        return try await binaries.run(
+            "/bin/sh", ["-c", Self.script, "sh", files.dataDirectory.string, line, "pg_wal/archive_status/\(file)"],
+            by: deadline
+        ) { await ArchiveCommand.isUnsafeToInterrupt(command, under: $0) }
     }
 
     /// Returns the WAL files that are waiting to be archived (`.ready`). They are sorted as PostgreSQL's archiver sorts
@@ -124,18 +152,6 @@ struct OfflineWALArchiver: Sendable {
 
     private static func isUppercaseHex(_ text: Substring) -> Bool {
         text.allSatisfy { $0.isHexDigit && !$0.isLowercase }
-    }
-
-    func markDone(_ file: String) async {
-        let (files, logger) = (files, logger)
-        await offPool { () -> Void in
-            let mark = files.archiveStatusDirectory.appending(file)
-            do throws(FileError) {
-                try DurableFile.move(mark.appendingSuffix(".ready"), to: mark.appendingSuffix(".done"))
-            } catch {
-                logger.error("\(error)")
-            }
-        }
     }
 
     /// Removes the status files from `archive_status`, so that crash recovery does not archive WAL that might be

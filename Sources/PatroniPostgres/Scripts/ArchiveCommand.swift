@@ -35,9 +35,14 @@ package enum ArchiveCommand {
         expand(template, path: "pg_wal/\(file)", file: file)
     }
 
+    /// pgBackRest stores a file atomically. Many other commands would refuse to replace their own partial file.
+    static func isUnsafeToInterrupt(_ command: String, under archiver: Int32) async -> Bool {
+        command.contains("pgbackrest ") ? false : await offPool { hasBegunCopy(under: archiver) }
+    }
+
     /// Returns false only if the archiver runs a command whose processes have neither opened a WAL file nor written
     /// anything. An archiver without a command might be running an `archive_library`. This call blocks.
-    static func hasBegunCopy(under archiver: Int32) -> Bool {
+    private static func hasBegunCopy(under archiver: Int32) -> Bool {
         func hasBegunCopy(_ pid: Int32) -> Bool {
             let descriptors = FilePath("/proc/\(pid)/fd")
             // The counter includes the children that have exited.

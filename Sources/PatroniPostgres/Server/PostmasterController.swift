@@ -151,6 +151,9 @@ struct PostmasterController {
         try await shutdown.shutDown(postmaster, mode, by: deadline, consumers: consumers)
         tracker.recordStop()
         writer.forgetWrittenRecoverySettings()
+        // Another member might be waiting for the leader lock.
+        guard mode != .immediate, members == nil else { return }
+        await ArchiveBacklog.waitForCurrentFile(of: instance, log: log, by: deadline ?? .distantFuture)
     }
 
     func promote(

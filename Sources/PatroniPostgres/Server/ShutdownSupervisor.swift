@@ -55,13 +55,6 @@ final class ShutdownSupervisor {
     /// Implements ``PostmasterControl/limitArchiver(skipping:)``.
     nonisolated func setArchiverLimit(_ limit: StopSupervision.ArchiverLimit?) { archiverLimit.withLock { $0 = limit } }
 
-    /// pgBackRest stores a file atomically. Many other commands would refuse to replace their own partial file.
-    private func isUnsafeToInterrupt(archiver: Int32?) async -> Bool {
-        let command = instance.settings.parameters["archive_command"]?.string ?? ""
-        guard let archiver, !command.contains("pgbackrest ") else { return false }
-        return await offPool { ArchiveCommand.hasBegunCopy(under: archiver) }
-    }
-
     /// Implements ``PostmasterControl/suspendSessions()``.
     func suspendSessions(of server: Postmaster) async -> Bool {
         guard await server.suspendSessions() else { return false }
@@ -137,8 +130,9 @@ final class ShutdownSupervisor {
                 await logSlowShutdown(of: server)
             }
             // The archiver is not interrupted before the shutdown checkpoint, and the check scans all processes.
-            if control?.state.isUnclean != true {
-                snapshot.isArchivingUnsafeToInterrupt = await isUnsafeToInterrupt(archiver: snapshot.archiverPID)
+            if control?.state.isUnclean != true, let archiver = snapshot.archiverPID {
+                snapshot.isArchivingUnsafeToInterrupt = await ArchiveCommand.isUnsafeToInterrupt(
+                    instance.settings.parameters["archive_command"]?.string ?? "", under: archiver)
             }
             supervision.archiverLimit = archiverLimit.withLock { $0 }
             switch supervision.nextStep(for: snapshot, at: time.now) {
