@@ -192,8 +192,10 @@ final class StatusPublisher {
     /// Empties the key `history` if the data that was taken from a standby cluster's source lacks that timeline. The rules
     /// do that only once PostgreSQL is running, and an operator can promote the cluster before.
     func discardHistoryOfReplacedData() async {
+        // A timeout is not evidence that the history file is missing.
+        let deadline = now + Timeouts.query
         guard lease.isValid, let stored = cluster.current?.history, !stored.rows.isEmpty,
-            await monitor.history(of: stored.current, by: now + Timeouts.query) == nil
+            await monitor.history(of: stored.current, by: deadline) == nil, now < deadline
         else { return }
         _ = await dcs.writeHistory(TimelineHistory(rows: []), over: stored, by: lease.dcsRequestDeadline())
     }
