@@ -51,6 +51,23 @@ class ConnectingWriter(threading.Thread):
         times = sorted(attempt.end for attempt in self._attempts if attempt.succeeded and attempt.end and attempt.end > since)
         return max(after - before for before, after in itertools.pairwise([since, *times, time.monotonic()]))
 
+    def interruptions(self, since: float, count: int = 20) -> list[tuple[float, float]]:
+        """Return the periods in which attempts failed or stalled, each from the write before it to the write after it.
+
+        An attempt has stalled if it has outlasted the start of `2 * count` others. A period ends with `count` good attempts in a row.
+        """
+        attempts, now = [attempt for attempt in self._attempts if attempt.start > since], time.monotonic()
+        groups: list[list[int]] = []
+        for index, attempt in enumerate(attempts):
+            stalled = index + 2 * count < len(attempts) and (attempt.end or now) > attempts[index + 2 * count].start
+            if stalled or (attempt.end and not attempt.succeeded):
+                if not groups or index - groups[-1][-1] > count:
+                    groups.append([])
+                groups[-1].append(index)
+        return [(attempts[group[0] - 1].start if group[0] else since,
+                 min((attempt.end for attempt in attempts[group[-1]:] if attempt.succeeded and attempt.end), default=now))
+                for group in groups]
+
     def failures(self, since: float) -> int:
         return sum(not attempt.succeeded for attempt in self._attempts if attempt.end and attempt.end > since)
 

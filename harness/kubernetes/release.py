@@ -1,18 +1,20 @@
 """A release of the Helm chart, with clients that write through its read-write Service."""
 
+import contextlib
 import json
 import time
 from pathlib import Path
 from typing import Any
 
 from lab import Failed
+from lab.libpq import LibpqSession
 from lab.pods import Namespace, Writer
 
 from .client import ConnectingWriter
 
 NAME = 'shop'
-# The chart's default, in seconds.
-TTL = 30
+# The chart's defaults, in seconds.
+TTL, LOOP_WAIT = 30, 10
 
 
 class Release:
@@ -20,13 +22,14 @@ class Release:
 
     def __init__(self, space: Namespace, chart: Path, values: dict[str, Any], interval: float) -> None:
         self.space, self._chart, self._values = space, chart, values
+        self._previous = chart, values
         space.helm('install', NAME, chart, values)
         host = space.get('service', NAME)['spec']['clusterIP']
         server = f'host={host} dbname=postgres connect_timeout=5 tcp_user_timeout=5000 keepalives_idle=2 keepalives_interval=1'
         self._superuser = f'{server} user=postgres password={space.secret(NAME)["superuser-password"]}'
         self._wait_for_members()
         # While commits are blocked, the attempts accumulate. The limit keeps them from occupying all connection slots.
-        self._sql("CREATE ROLE client LOGIN PASSWORD 'client' CONNECTION LIMIT 50;"
+        self.sql("CREATE ROLE client LOGIN PASSWORD 'client' CONNECTION LIMIT 50;"
                   'CREATE TABLE ledger (id bigint PRIMARY KEY); GRANT INSERT ON ledger TO client')
         client = f'{server} user=client password=client'
         self.connecting, self._connected = ConnectingWriter(client, interval), Writer(client)
@@ -35,32 +38,72 @@ class Release:
         self.connecting.stop()
         self._connected.stop()
 
-    def _sql(self, text: str) -> list[str]:
+    def sql(self, text: str) -> list[str]:
         return self.space.run('timeout', '60', 'psql', '-XAtqw', '-d', self._superuser, '-c', text).split()
 
-    def _pods(self) -> list[Any]:
+    def succeeds(self, statement: str, address: str | None = None, options: str = '') -> bool:
+        """Run a statement without a result set in a new session. The defaults are the read-write Service and the superuser."""
+        session = LibpqSession(f'{self._superuser} connect_timeout=2 {f"host={address}" if address else ""} {options}')
+        with contextlib.closing(session):
+            return session.execute(statement)
+
+    def execute(self, member: str, *command: str) -> str:
+        return self.space.kubectl('exec', member, '-c', 'patroni', '--', *command)
+
+    def jobs(self) -> list[Any]:
+        return list(self.space.get('jobs', '-l', f'cluster-name={NAME}')['items'])
+
+    def pods(self) -> list[Any]:
         return list(self.space.get('pods', '-l', 'statefulset.kubernetes.io/pod-name')['items'])
 
     def placement(self) -> dict[str, str]:
         """Return the node of each member."""
-        return {pod['metadata']['name']: pod['spec'].get('nodeName', '') for pod in self._pods()}
+        return {pod['metadata']['name']: pod['spec'].get('nodeName', '') for pod in self.pods()}
+
+    def annotations(self, key: str) -> dict[str, str]:
+        """Return the contents of a DCS key, such as `leader` or `config`."""
+        return dict(self.space.get('configmap', f'{NAME}-{key}')['metadata'].get('annotations', {}))
 
     def leader(self) -> str:
-        return str(self.space.get('configmap', f'{NAME}-leader')['metadata'].get('annotations', {}).get('leader', ''))
+        return self.annotations('leader').get('leader', '')
 
     def _routed(self) -> list[str]:
         slices = self.space.get('endpointslices', '-l', f'kubernetes.io/service-name={NAME}')['items']
         return [endpoint['targetRef']['name'] for item in slices for endpoint in item['endpoints'] or []
                 if endpoint['conditions']['ready']]
 
-    def scale(self, replicas: int) -> None:
-        self._values = self._values | {'replicas': replicas}
+    def upgrade(self, values: dict[str, Any], chart: Path | None = None) -> None:
+        """Replace these top-level values, and keep the others."""
+        self._previous = self._chart, self._values
+        self._chart, self._values = chart or self._chart, self._values | values
         self.space.helm('upgrade', NAME, self._chart, self._values)
+
+    def roll_back(self) -> None:
+        self._previous, (self._chart, self._values) = (self._chart, self._values), self._previous
+        self.space.run('helm', 'rollback', NAME, '-n', self.space.name)
+
+    def scale(self, replicas: int) -> None:
+        self.upgrade({'replicas': replicas})
+
+    def wait_for_jobs(self) -> None:
+        self.space.wait('all Jobs have succeeded', lambda: all(job['status'].get('succeeded') for job in self.jobs()))
+
+    def wait_for_rollout(self) -> None:
+        """Wait until all pods are up to date and ready, and the chart's Jobs have succeeded."""
+        def is_complete() -> bool:
+            members = self.space.get('statefulset', NAME)
+            status = members['status']
+            ready = [pod for pod in self.pods()
+                     if is_ready(pod) and pod['metadata']['labels']['controller-revision-hash'] == status['updateRevision']]
+            return bool(status['observedGeneration'] == members['metadata']['generation'] and len(ready) == members['spec']['replicas'])
+
+        self.space.wait('all pods are up to date and ready', is_complete)
+        self.wait_for_jobs()
 
     def switch_over(self, member: str) -> None:
         def attempt() -> bool:
             if self.leader() != member:
-                self.space.kubectl('exec', member, '-c', 'patroni', '--', 'patronictl', 'switchover', '--candidate', member, '--force')
+                self.execute(member, 'patronictl', 'switchover', '--candidate', member, '--force')
             return self.leader() == member
 
         self.space.wait(f'{member} is the leader', attempt)
@@ -86,13 +129,13 @@ class Release:
         members = {f'{NAME}-{number}' for number in range(self._values.get('replicas', 3))}
 
         def are_streaming() -> bool:
-            states = {pod['metadata']['name']: 'deletionTimestamp' not in pod['metadata'] and is_ready(pod) for pod in self._pods()}
+            states = {pod['metadata']['name']: 'deletionTimestamp' not in pod['metadata'] and is_ready(pod) for pod in self.pods()}
             if states != dict.fromkeys(members, True):
                 raise Failed(f'not all pods are ready: {json.dumps(states)}')
-            streaming = self._sql("SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'")
+            streaming = self.sql("SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'")
             if set(streaming) != members - {self.leader()}:
                 raise Failed(f'these replicas are streaming: {streaming}')
-            return len(members) == 1 or self._sql("SELECT bool_or(sync_state = 'quorum') FROM pg_stat_replication") == ['t']
+            return len(members) == 1 or self.sql("SELECT bool_or(sync_state = 'quorum') FROM pg_stat_replication") == ['t']
 
         self.space.wait('all replicas are streaming, and commits are synchronous', are_streaming)
 
@@ -110,7 +153,7 @@ class Release:
     def check_rows(self) -> int:
         """Return the number of acknowledged rows, or raise `Failed` if one is lost."""
         expected = self.connecting.acknowledged.copy() | set(self._connected.acknowledged.copy())
-        if lost := expected - set(self._sql('SELECT id FROM ledger')):
+        if lost := expected - set(self.sql('SELECT id FROM ledger')):
             raise Failed(f'{len(lost)} of {len(expected)} acknowledged rows are lost: {sorted(lost)[:10]}')
         return len(expected)
 
