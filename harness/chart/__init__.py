@@ -1,0 +1,1 @@
+"""Tests the Helm chart on an API server without nodes, for scripts/test-chart and scripts/test-chart-values."""
