@@ -14,7 +14,7 @@ from lab import Failed
 from .release import LOOP_WAIT, NAME, TTL, Release
 
 # The number of consecutive samples for which a Service can lag behind the members' roles. Samples are at least a second apart.
-TOLERATED_SAMPLES = 8
+TOLERATED_SAMPLES = 3
 IS_STREAMING = "DO $$ BEGIN ASSERT EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming'); END $$"
 IS_PRIMARY = 'DO $$ BEGIN ASSERT NOT pg_is_in_recovery(); END $$'
 
@@ -70,8 +70,8 @@ class Observer(threading.Thread):
             if sample.primaries and sample.read_write != sample.primaries else None))
         yield from self._persistent(TOLERATED_SAMPLES, lambda sample: (
             'the read-only Service has the primary' if sample.read_only & sample.primaries else None))
-        # After a switchover, a replica might not reconnect until its next HA loop cycle.
-        yield from self._persistent(TOLERATED_SAMPLES + LOOP_WAIT, lambda sample: (
+        # After a switchover, a replica might need an HA loop cycle to reconnect, and another to become ready.
+        yield from self._persistent(TOLERATED_SAMPLES + 2 * LOOP_WAIT, lambda sample: (
             None if sample.read_only & sample.streaming else 'the read-only Service has no streaming replica'))
 
     def _persistent(self, limit: int, problem: Callable[[Sample], str | None]) -> Iterator[str]:
