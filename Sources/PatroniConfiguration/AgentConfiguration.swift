@@ -223,6 +223,7 @@ package struct PostgresSettings: Sendable, Equatable {
     package var agentControlledParameters: JSONObject = [:]
     /// The lines of pg_hba.conf, or nil to leave the file unchanged.
     package var hbaLines: [String]?
+    package var hbaAdmitsMembers = false
     package var identLines: [String]?
     /// The lines of pg_hosts.conf, which PostgreSQL 19 and later read.
     package var hostsLines: [String]?
@@ -239,6 +240,8 @@ package struct PostgresSettings: Sendable, Equatable {
     package var prewarmTimeout = Duration.zero
     /// The bytes to reserve on the WAL volume.
     package var walReserveSize: Int64 = 0
+    /// The share of the WAL volume that is the default for `max_slot_wal_keep_size`, or zero.
+    package var slotRetentionPercent = 0
     package var callbacks: [String: String] = [:]
     /// Ways to create a replica, tried in this order.
     package var replicaCreationMethods: [String] = ["basebackup"]

@@ -318,6 +318,7 @@ actor ModelServer: AllServerCapabilities {
         control == .shutDown ? checkpoint : nil
     }
     func endOfWAL(by deadline: Moment) async -> LSN? { nil }
+    func admitMembers(on hosts: [String]) async {}
     func setStandbyLeader(_ isStandbyLeader: Bool) async {}
     func setConfirmsDemotion(_ confirmsDemotion: Bool) async {}
     func apply(_ settings: PostgresSettings, cluster: ClusterSettings, force: Bool) async {}

@@ -36,7 +36,8 @@ struct AgentHBACheck: Sendable {
     init?(_ postgres: PostgresSettings, systemUser: String? = SystemInfo.isSuperuser ? nil : SystemUser.current?.name)
         async
     {
-        guard let lines = postgres.hbaLines, !lines.isEmpty, postgres.parameters["hba_file"] == nil else { return nil }
+        guard let lines = postgres.hbaLines(admitting: []), !lines.isEmpty, postgres.parameters["hba_file"] == nil
+        else { return nil }
         hbaRules = lines.flatMap { $0.split(whereSeparator: \.isNewline) }.map { line in
             line.split(whereSeparator: \.isWhitespace).prefix { !$0.hasPrefix("#") }
         }.filter { !$0.isEmpty }.map(Array.init)

@@ -16,7 +16,7 @@ package struct AbsentMemberTracker: Sendable {
 
     /// Records which members are present.
     package mutating func update(with cluster: Cluster, _ settings: ClusterSettings, at now: WallTime) {
-        func isAccountedFor(_ name: MemberName) -> Bool { cluster.hasMember(name) || settings.isRemoved(name) }
+        func isAccountedFor(_ name: MemberName) -> Bool { cluster.hasMember(name) || !settings.expects(name) }
         for name in knownMembers.keys where absentSince[name] == nil { absentSince[name] = now }
         absentSince = absentSince.filter { name, since in
             !isAccountedFor(name) && (knownMembers[name]?.hasFailed == true || now - since < .seconds(3600))

@@ -50,8 +50,8 @@ extension Assessment {
             // With a quorum above zero, no single standby is guaranteed to have every commit.
             let advice =
                 facts.cluster.sync.quorum > 0
-                ? "Start patroni on \(name), because it might have commits that the other members lack."
-                : "Start patroni on \(name) to restore the cluster without data loss."
+                ? "\(platform.startAgent(of: name)), because it might have commits that the other members lack."
+                : "\(platform.startAgent(of: name)) to restore the cluster without data loss."
             let isRemovedPod = !hasKey && facts.cluster.members.contains { $0.pod != nil }
             let scaling = isRemovedPod ? " If the cluster was scaled down, scale it up again." : ""
             return "The synchronous standby \(name) \(state). \(advice)\(scaling)"

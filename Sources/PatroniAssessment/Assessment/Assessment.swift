@@ -56,11 +56,15 @@ package struct Assessment: Sendable {
         let departed = Set((etcdReports.first?.departedNodes ?? []).map { MemberName($0).slotName })
         members.removeAll {
             $0.overviewRow == nil && $0.isUnreachable
-                && (departed.contains($0.name.slotName) || facts.settings.isRemoved($0.name))
+                && (departed.contains($0.name.slotName) || !facts.settings.expects($0.name))
         }
         members.sort { $0.isLeader != $1.isLeader ? $0.isLeader : $0.name < $1.name }
         let obstacles = promotionObstaclesOfReplicas()
         for index in members.indices { members[index].promotionObstacle = obstacles[members[index].name] }
+    }
+
+    var platform: PlatformAdvice {
+        facts.settings.chartMembers != nil || facts.cluster.members.contains { $0.pod != nil } ? .pods : .hosts
     }
 
     func actionHint(hotkey letter: Character, command: String) -> String {
@@ -72,19 +76,21 @@ package struct Assessment: Sendable {
             let trouble = ClusterProblem(
                 .memberMissing, on: name, shortLabel: "not in DCS",
                 message: "\(name) is streaming, but is not registered in the DCS.",
-                advice: "Check that patroni is running on \(name) and can reach the DCS.", isSevere: true)
+                advice: platform.checkRegistration(of: name), isSevere: true)
             return Member(name: name, isUnreachable: true, problem: trouble)
         }
         let removed = ((settings.removedMembers ?? []) + [name]).map(\.text).joined(separator: ",")
         let removal =
-            etcdReports.isEmpty
-            ? "run \"patronictl edit-config -s removed_members=\(removed)\"" : "run \"patroni remove \(name)\""
+            settings.chartMembers != nil
+            ? "delete its pod and its volume, or lower the chart value \"replicas\""
+            : etcdReports.isEmpty
+                ? "run \"patronictl edit-config -s removed_members=\(removed)\"" : "run \"patroni remove \(name)\""
         let length = since.map { (facts.observedAt - $0).roundedDescription }
         let trouble = ClusterProblem(
             .memberMissing, on: name, shortLabel: "missing" + (length.map { " for \($0)" } ?? ""),
             message: length.map { "\(name) has been missing from the DCS for \($0)." }
                 ?? "\(name) is missing from the DCS.",
-            advice: "Check that its node is up and patroni is running. If it will not return, \(removal).",
+            advice: "\(platform.checkAgent(of: name)) If it will not return, \(removal).",
             isSevere: true)
         return Member(name: name, isUnreachable: true, problem: trouble)
     }
@@ -223,12 +229,12 @@ package struct Assessment: Sendable {
             return ClusterProblem(
                 .memberUnreachable, on: name, shortLabel: "agent not responding",
                 message: "The agent on \(name) is not responding, but PostgreSQL is still streaming.",
-                advice: "Check the patroni service on \(name)\(url.map { ", and that \($0) is its address" } ?? "").",
+                advice: platform.checkAPI(of: name, at: url),
                 isSevere: true)
         }
         return ClusterProblem(
             .memberUnreachable, on: name, shortLabel: "not responding", message: "\(name) is not responding.",
-            advice: "Check that its node is up and patroni is running.", isSevere: true)
+            advice: platform.checkAgent(of: name), isSevere: true)
     }
 
     private func secondPrimaryProblem(of name: MemberName, _ leader: ClusterOverview.Row?) -> ClusterProblem? {

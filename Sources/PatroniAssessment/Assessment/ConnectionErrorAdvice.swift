@@ -39,18 +39,11 @@ enum ConnectionErrorAdvice {
     }
 
     /// Returns advice for an error that might affect only the agent's role or database.
-    static func forAgentLoginError(_ message: String) -> String {
+    static func forAgentLoginError(_ message: String, on platform: PlatformAdvice) -> String {
         if message.contains("pg_hba.conf") {
-            return
-                """
-                Add a rule for the agent to postgresql.pg_hba in the member's patroni.yml, and reload patroni. If that \
-                file has no pg_hba setting, use \"patronictl edit-config\". A list for the role, such as \
-                pg_hba_primary, replaces pg_hba.
-                """
+            return "\(platform.addAccessRule) A list for the role, such as pg_hba_primary, replaces pg_hba."
         }
-        if message.contains("password") {
-            return "Correct the superuser password in the member's patroni.yml, and reload patroni."
-        }
+        if message.contains("password") { return platform.correctPassword }
         return
             """
             Check that the agent's superuser role and database exist and allow connections. Also check the settings of \

@@ -117,7 +117,7 @@ extension Assessment {
             else { return nil }
             return Headline(
                 .unknown, "Write status unknown. The agent cannot log in to PostgreSQL on \(leader).",
-                "\(ConnectionErrorAdvice.forAgentLoginError(why)) PostgreSQL error: \(why)")
+                "\(ConnectionErrorAdvice.forAgentLoginError(why, on: assessment.platform)) PostgreSQL error: \(why)")
         },
         HeadlineRule(.readOnly) { assessment in
             guard let (leader, report) = assessment.leaderWriteReport, case .readOnly(let setting) = report.outcome

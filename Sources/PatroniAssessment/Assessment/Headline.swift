@@ -210,7 +210,7 @@ extension Assessment {
                 ? "The DCS is also unreachable, so this host might be isolated by a network partition."
                 : "This host might be isolated by a network partition."
         return Headline(
-            .unknown, message, "\(dcs) Check that the database nodes are up and patroni is running.",
+            .unknown, message, "\(dcs) \(platform.checkAgent(of: nil))",
             details: dcsErrorDetails)
     }
 

@@ -51,6 +51,8 @@ package struct ClusterSettings: Sendable, Hashable, Codable {
     package var memberSlotsTTL: Duration = .seconds(1800)
     /// The members that are not reported as missing.
     package var removedMembers: [MemberName]?
+    /// The pods of the Helm chart. No other member is reported as missing.
+    package var chartMembers: [MemberName]?
     package var useSlots = true
     package var usePgRewind = false
     package var removeDataDirectoryOnRewindFailure = false
@@ -61,7 +63,7 @@ package struct ClusterSettings: Sendable, Hashable, Codable {
         case isPaused, synchronousMode, isSynchronousModeStrict, synchronousNodeCount, allowsSealedFailover,
             allowsAsyncSealedFailover = "sealsAlways"
         case sealedFailoverSilence, maximumLagOnSyncNode, isFailsafeModeEnabled, primaryRaceBackoff, standbyCluster
-        case removedMembers
+        case removedMembers, chartMembers
         case maximumHistoryRows, memberSlotsTTL, useSlots, usePgRewind, removeDataDirectoryOnRewindFailure
         case removeDataDirectoryOnDivergedTimelines, crossSiteMode, managesSynchronizedStandbySlots,
             allowsWildcardInStrictMode, allowsOlderTimeline
@@ -95,5 +97,10 @@ extension ClusterSettings {
     /// `name` can also be the name of the member's replication slot.
     package func isRemoved(_ name: MemberName) -> Bool {
         removedMembers?.contains { $0.slotName == name.slotName } == true
+    }
+
+    /// Returns whether the member's absence is a problem. `name` can also be the name of its replication slot.
+    package func expects(_ name: MemberName) -> Bool {
+        !isRemoved(name) && chartMembers?.contains { $0.slotName == name.slotName } != false
     }
 }

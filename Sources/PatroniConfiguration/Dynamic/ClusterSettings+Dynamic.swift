@@ -77,6 +77,9 @@ package struct DynamicSettings: Sendable, Hashable {
         settings.maximumHistoryRows = max(0, reader.integer("max_timelines_history") ?? 0)
         settings.memberSlotsTTL = .seconds(readClamped(reader, "member_slots_ttl", minimum: 0))
         settings.removedMembers = reader.list("removed_members")?.map { MemberName($0) }
+        settings.chartMembers = values[ChartSettings.key]?["members"]?.array?.compactMap(\.string).map {
+            MemberName($0)
+        }
         let start = secondsUnderCurrentOrLegacyName(reader, values, path: "primary_start_timeout") ?? 300
         settings.primaryStartTimeout = .seconds(max(0, start))
         if let stop = secondsUnderCurrentOrLegacyName(reader, values, path: "primary_stop_timeout"), stop > 0 {

@@ -6,13 +6,16 @@ import PatroniSupport
 extension DynamicSettings {
     package static let recordKeys = [
         UnconfirmedConfigurationChange.key, RotationRecord.key, BackupSettings.ownerKey, PromotionTarget.key,
+        ChartSettings.key,
     ]
 
     /// Returns `values` with the records of the configuration that they replace. Without them, a node that has missed a
     /// rotation could be promoted, and WAL archiving would stop.
     package static func preservingRecords(in values: JSONObject, replacing old: JSONObject?) -> JSONObject {
         var values = values
-        if let record = old?[RotationRecord.key] { values[RotationRecord.key] = record }
+        for key in [RotationRecord.key, ChartSettings.key] {
+            if let record = old?[key] { values[key] = record }
+        }
         if let old { values[BackupSettings.ownerKey] = old[BackupSettings.ownerKey] }
         return values
     }

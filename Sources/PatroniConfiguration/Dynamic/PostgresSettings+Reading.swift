@@ -48,6 +48,8 @@ extension PostgresSettings {
 
     private mutating func readOptionalSettings(_ reader: SettingsReader) {
         hbaLines = reader.lines("postgresql.pg_hba")
+        hbaAdmitsMembers = reader.flag("postgresql.pg_hba_admits_members")
+        slotRetentionPercent = max(0, min(reader.integer("postgresql.max_slot_wal_keep_percent") ?? 0, 100))
         identLines = reader.lines("postgresql.pg_ident")
         hostsLines = reader.lines("postgresql.pg_hosts")
         for role in ServerRole.allCases { roleOverrides[role] = RoleOverrides(role, reader) }

@@ -121,6 +121,12 @@ extension Schema {
             "postgresql.pg_hba", .lines, in: .localOrDynamic,
             help: "Lines that the agent writes to pg_hba.conf, replacing its contents."),
         Setting(
+            "postgresql.pg_hba_admits_members", .boolean, default: false, in: .localOrDynamic,
+            help: """
+                Adds rules to pg_hba that admit the agent's roles with their passwords, from this node and from the IP \
+                addresses of the other members.
+                """),
+        Setting(
             "postgresql.pg_ident", .lines, in: .localOrDynamic,
             help: "Lines that the agent writes to pg_ident.conf, replacing its contents."),
         Setting(
@@ -152,6 +158,12 @@ extension Schema {
             help: """
                 Space that the agent reserves on the WAL volume, so that PostgreSQL can be started after the volume has \
                 filled up. If set to 0, no space is reserved.
+                """),
+        Setting(
+            "postgresql.max_slot_wal_keep_percent", .integer(0...100), default: 0, in: .localOrDynamic,
+            help: """
+                Sets max_slot_wal_keep_size to this share of the WAL volume's current size, unless you set that \
+                parameter. If set to 0, the agent sets no limit.
                 """),
         Setting(
             "postgresql.use_pg_rewind", .boolean, default: false, in: .localOrDynamic,

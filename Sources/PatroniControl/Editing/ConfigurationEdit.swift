@@ -32,12 +32,15 @@ enum ConfigurationEdit {
         return [parts[0], parts[1], parts[2...].joined(separator: ".")]
     }
 
-    /// Merges a YAML text into the values.
+    /// Merges a YAML text into the values. The Helm chart's file also restores the settings that it no longer contains.
     static func merge(_ bytes: [UInt8], source: String, into values: JSONObject) throws(ControlError) -> JSONObject {
         guard let patch = try parseYAML(bytes, source: source).object else {
             throw .failed("invalid configuration in \"\(source)\": expected a YAML mapping")
         }
-        return values.patched(with: patch)
+        guard let chart = ChartSettings(file: patch) else { return values.patched(with: patch) }
+        let result = chart.applied(to: values)
+        try ChartChangeCheck().requireUsable(result, replacing: values)
+        return result
     }
 
     static func parseYAML(_ bytes: [UInt8], source: String) throws(ControlError) -> JSON {

@@ -10,8 +10,8 @@ extension Cluster {
     /// that have left the cluster or were removed are excluded.
     func absentMemberSlots(reports: [EtcdReport]) -> [String] {
         let departed = (reports.max { $0.at < $1.at }?.departedNodes ?? []).map { MemberName($0) }
-        let accountedFor = Set((members.map(\.name) + departed + (settings.removedMembers ?? [])).map(\.slotName))
-        return (status.retainedSlots ?? []).filter { !accountedFor.contains($0) }
+        let accountedFor = Set((members.map(\.name) + departed).map(\.slotName))
+        return (status.retainedSlots ?? []).filter { !accountedFor.contains($0) && settings.expects(MemberName($0)) }
     }
 }
 

@@ -16,11 +16,14 @@ extension KubernetesDCS {
         let state = value["state"]?.string.flatMap(MemberState.init)
         isPublishedAsStopped = [.stopped, .crashed, .startFailed].contains(state)
         await ensureConfigurationService(by: deadline)
+        await followChartServices(by: deadline)
         let isLeader = lockHolder == member.text
         let labels = podLabels.desired(for: value, isLeader: isLeader)
         removeLeaderLabelFromOtherPods()
         if isLeader { updateEndpointSlicesIfNeeded() }
-        let sign = heartbeatIfDue()
+        let source = roleLabelSourceAnnotation
+        let isSourceCurrent = cached(.pods, member.text)?.annotations[source.name] == source.value
+        let sign = heartbeatIfDue() + (isSourceCurrent ? [] : [source])
         if sign.isEmpty, let pod = cached(.pods, member.text), labels.areApplied(in: pod.labels),
             let text = pod.annotations["status"], (try? JSON.parse(text)) == .object(value)
         {

@@ -41,7 +41,7 @@ extension KubernetesDCS {
         resource == names.lockResource ? max(.seconds(3), timings.loopWait + .seconds(2)) : .seconds(90)
     }
 
-    private func isCacheFresh(for resource: KubernetesResource) -> Bool {
+    func isCacheFresh(for resource: KubernetesResource) -> Bool {
         guard let stream = watches[resource], stream.isOpen, caches[resource]?.isPopulated == true,
             let heardAt = stream.lastActivity
         else { return false }

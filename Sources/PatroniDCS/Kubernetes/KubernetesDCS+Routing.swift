@@ -101,7 +101,8 @@ extension KubernetesDCS {
     /// background, so that it cannot delay leader lock operations.
     func updateEndpointSlicesIfNeeded() {
         guard settings.leaderLockObjectType == .lease, endpointSliceUpdateTask == nil, !isClosed else { return }
-        let addresses = ownAddresses
+        // While the Endpoints are a lock too, they route the clients. A successor without the Lease would leave a slice behind.
+        let addresses = names.legacyLock?.resource == .endpoints ? [] : ownAddresses
         // Continue even if the pod has no address yet, so that the previous leader's address is removed.
         if addresses.isEmpty, cached(.pods, member.text) == nil { return }
         let isRecheck = lastEndpointSliceWrite?.addresses == addresses

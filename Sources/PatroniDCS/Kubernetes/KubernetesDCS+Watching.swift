@@ -78,7 +78,7 @@ extension KubernetesDCS {
         guard !watches.isEmpty else { return }
         logger.warning(
             "kubernetes: resource versions have decreased, probably because etcd was restored; reloading all objects")
-        for resource in watchedResources {
+        for resource in watches.keys {
             if resource != current { caches[resource]?.markWatchHistoryLost() }
             restartWatch(resource)
         }

@@ -20,13 +20,15 @@ actor KubernetesDCS: DCSClient {
     let settings: KubernetesSettings
     let names: KubernetesNames
     let cluster: ClusterID
-    let podLabels: PodLabels
     let namespace: String
     let member: MemberName
     let isControlClient: Bool
     let logger: Logger
     let changeContinuation: AsyncStream<DCSChange>.Continuation
     var timings = DCSTimings()
+    var podLabels: PodLabels
+    /// Whether the Helm chart's Services determine ``podLabels``. It is nil until the API server has responded.
+    var followsChartServices: Bool?
 
     var caches: [KubernetesResource: KubernetesCache] = [:]
     var watches: [KubernetesResource: KubernetesWatchState] = [:]
@@ -151,6 +153,7 @@ actor KubernetesDCS: DCSClient {
             observedLock.legacy.observe(cachedLegacyLockObject.annotations, at: time.now)
         }
         podLiveness.observe(caches[.pods]?.objects.values.map { $0 } ?? [], at: time.now)
+        if followsChartServices == true { updatePodLabels() }
         scheduleExpiryAlarm()
         reportChanges()
     }

@@ -93,6 +93,7 @@ struct KubernetesNames: Sendable, Hashable {
     }
     /// The name of the Service that clients use. The EndpointSlices belong to it.
     var clientServiceName: String { baseName }
+    var replicaServiceName: String { "\(baseName)-repl" }
 
     /// Returns whether the object belongs to this Citus group.
     func belongsToCitusGroup(_ object: KubernetesObject) -> Bool {

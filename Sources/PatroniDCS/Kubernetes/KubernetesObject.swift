@@ -4,7 +4,7 @@ import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-/// A pod, ConfigMap, Endpoints or Lease.
+/// A pod, ConfigMap, Endpoints, Lease or Service.
 struct KubernetesObject: Sendable, Hashable {
     var name: String
     var uid: String?
@@ -16,6 +16,8 @@ struct KubernetesObject: Sendable, Hashable {
     var annotations: [String: String]
     /// The `subsets` of an Endpoints object, or nil for other kinds.
     var subsets: JSON?
+    /// The selector of a Service.
+    var selector: [String: String] = [:]
     /// The IP address of a pod, or nil for other kinds.
     var podIP: String?
     /// The IP addresses of a pod, one for each address family.
@@ -42,6 +44,7 @@ struct KubernetesObject: Sendable, Hashable {
         labels = Self.stringEntries(metadata["labels"])
         annotations = Self.stringEntries(metadata["annotations"])
         subsets = json["subsets"]
+        selector = Self.stringEntries(json["spec"]?["selector"])
         podIP = json["status"]?["podIP"]?.string
         podIPs = (json["status"]?["podIPs"]?.array ?? []).compactMap { $0["ip"]?.string }
         hostname = json["spec"]?["hostname"]?.string

@@ -5,8 +5,23 @@ import PatroniConfiguration
 import PatroniSupport
 
 /// The rules for labelling pods.
-struct PodLabels: Sendable {
-    let settings: KubernetesSettings
+struct PodLabels: Sendable, Equatable {
+    private var settings: KubernetesSettings
+    /// The values that mark a leader. A former leader's pod can have those from before a change.
+    private let leaderValues: [String]
+
+    /// The values in the Services' selectors take precedence over the configured ones.
+    init(settings: KubernetesSettings, leaderSelector: [String: String] = [:], replicaSelector: [String: String] = [:])
+    {
+        self.settings = settings
+        let leader = leaderSelector[settings.roleLabel] ?? settings.leaderLabelValue
+        leaderValues = [leader, settings.leaderLabelValue, settings.standbyLeaderLabelValue]
+        self.settings.leaderLabelValue = leader
+        if settings.standbyLeaderLabelValue == settings.leaderLabelValue {
+            self.settings.standbyLeaderLabelValue = leader
+        }
+        self.settings.followerLabelValue = replicaSelector[settings.roleLabel] ?? settings.followerLabelValue
+    }
 
     /// Returns every label that the agent manages on its pod. A label with a nil value must be removed.
     func desired(for member: JSONObject, isLeader: Bool) -> [KubernetesMetadataEntry] {
@@ -30,8 +45,7 @@ struct PodLabels: Sendable {
     /// none. The pod's own agent might be dead and unable to remove them.
     func staleLeaderLabels(in labels: [String: String]) -> [KubernetesMetadataEntry] {
         var entries: [KubernetesMetadataEntry] = []
-        let leaders = [settings.leaderLabelValue, settings.standbyLeaderLabelValue]
-        if let value = labels[settings.roleLabel], leaders.contains(value), value != settings.followerLabelValue {
+        if let value = labels[settings.roleLabel], leaderValues.contains(value), value != settings.followerLabelValue {
             entries.append(KubernetesMetadataEntry(settings.roleLabel, nil))
         }
         if let name = settings.temporaryRoleLabel, labels[name] == MemberRole.primary.rawValue {

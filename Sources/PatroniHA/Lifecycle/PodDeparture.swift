@@ -19,9 +19,14 @@ package struct PodDeparture: Sendable {
         maximumDelay = grace / 2
     }
 
+    private var ordinal: Int { me.name.text.split(separator: "-").last.flatMap { Int($0) } ?? 0 }
+
     /// Whether the members that stay could not take over yet, although one of them is eligible.
     package var isMemberStillNeeded: Bool {
-        if settings.isPaused || cluster.leaderMember.map(cluster.members.isLeaving) == false { return false }
+        if settings.isPaused { return false }
+        // A pod with a lower ordinal is not a member yet, and might be the only one that the StatefulSet keeps.
+        if cluster.members.lastToStop == me.name, ordinal > 0 { return me.isRunning }
+        if cluster.leaderMember.map(cluster.members.isLeaving) == false { return false }
         if cluster.members.lastToStop == me.name, !cluster.isLeaderLockFree { return me.isRunning }
         let staying = cluster.members.filter { !cluster.members.isLeaving($0) }
         let candidates = staying.filter(\.isEligibleForPromotion)

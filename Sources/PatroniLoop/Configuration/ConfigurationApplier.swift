@@ -13,6 +13,7 @@ final class ConfigurationApplier {
     /// The last values that ``applyRole()`` passed on.
     private var isStandbyLeader = false
     private var confirmsDemotion = true
+    private var admittedHosts: [String] = []
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
@@ -93,6 +94,14 @@ final class ConfigurationApplier {
         isStandbyLeader.toggle()
         await waitForPostgres(
             Task { [configurator, isStandbyLeader] in await configurator.setStandbyLeader(isStandbyLeader) })
+    }
+
+    /// Passes on the hosts of the other members, if pg_hba.conf depends on them. They stay while the DCS is unreachable.
+    func applyMemberHosts() async {
+        guard config.local.postgres.hbaAdmitsMembers, let members = cluster.current?.members else { return }
+        let hosts = members.filter { $0.name != config.memberName }.compactMap(\.endpoint?.host).sorted()
+        guard exchange(&admittedHosts, with: hosts) != hosts else { return }
+        await waitForPostgres(Task { [configurator] in await configurator.admitMembers(on: hosts) })
     }
 
     /// Reverts a change to the dynamic configuration if the operator has missed the deadline to confirm it. Returns the

@@ -106,6 +106,7 @@ final class CycleFinisher {
         walReceiver.diagnoseIfStalled(upstream: observations.desiredUpstream())
         notifications.sendNotifications()
         await applier.applyRole()
+        await applier.applyMemberHosts()
         await stateFiles.save()
         let syncDelay = await syncReplication.reconcile(until: now + Self.syncStandbyCatchUpTimeout)
         let revertDelay = await applier.revertUnconfirmedChange()

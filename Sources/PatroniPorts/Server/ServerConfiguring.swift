@@ -9,6 +9,8 @@ package protocol ServerConfiguring: Sendable {
     /// Applies new local or dynamic configuration. If the server is running and its parameters have changed, or if `force` is
     /// true, the method rewrites the configuration files, reloads the server and records which changes require a restart.
     func apply(_ settings: PostgresSettings, cluster: ClusterSettings, force: Bool) async
+    /// Sets the hosts of the other members, for `postgresql.pg_hba_admits_members`.
+    func admitMembers(on hosts: [String]) async
     /// Selects the settings of a standby leader or of a replica, for as long as the server is in recovery.
     func setStandbyLeader(_ isStandbyLeader: Bool) async
     /// Sets whether a standby leader confirms to the other site that this cluster is demoted. The initial value is true.

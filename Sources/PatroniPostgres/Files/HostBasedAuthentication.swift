@@ -1,6 +1,7 @@
 // Generates pg_hba.conf and pg_ident.conf, which control client authentication (CFG-258).
 
 import PatroniConfiguration
+import PatroniPlatform
 import PatroniSupport
 
 /// The contents of the client authentication files.
@@ -21,11 +22,38 @@ enum HostBasedAuthentication {
             }.joined()
     }
 
+    fileprivate static func mightRefusePassword(_ line: String) -> Bool {
+        let words = line.prefix { $0 != "#" }.split(whereSeparator: \.isWhitespace)
+        guard let method = words.last, words.first != "local" else { return false }
+        return !["trust", "password", "md5", "scram-sha-256"].contains(method)
+    }
+
     /// Quotes a role name for pg_hba.conf if it could be misread as a keyword, list, group, file or regular expression.
     /// Line breaks cannot be escaped and become spaces, so such a name no longer matches the role.
-    private static func quotedRole(_ name: String) -> String {
+    fileprivate static func quotedRole(_ name: String) -> String {
         name != "all" && SQLQuoting.identifierIfNeeded(name) == name
             ? name : name.escaping(["\n": " ", "\r": " "]).doubleQuoted
+    }
+}
+
+extension PostgresSettings {
+    /// Returns the configured lines, with the rules for `postgresql.pg_hba_admits_members`. These rules precede the first
+    /// one that could refuse a correct password, so they change nothing for a client that an earlier rule admits.
+    package func hbaLines(admitting members: [IPAddress]) -> [String]? {
+        guard hbaAdmitsMembers, let hbaLines, !hbaLines.isEmpty else { return hbaLines }
+        let lines = hbaLines.flatMap { $0.split(whereSeparator: \.isNewline) }.map(String.init)
+        var position = lines.firstIndex(where: HostBasedAuthentication.mightRefusePassword) ?? lines.endIndex
+        while position > 0, lines[position - 1].hasSuffix("\\") { position -= 1 }
+        let method = parameters["password_encryption"] == "md5" ? "md5" : "scram-sha-256"
+        let users = [("all", superuser), ("all", rewind ?? superuser), ("replication", replication)].filter {
+            !$1.username.isEmpty && $1.password != nil && $1.connectionOptions["sslcert"] == nil
+        }
+        let rules = (["127.0.0.1", "::1"].compactMap { IPAddress($0) } + members).flatMap { address in
+            users.map {
+                "host \($0) \(HostBasedAuthentication.quotedRole($1.username)) \(address)/\(address.bitCount) \(method)"
+            }
+        }
+        return lines[..<position] + rules.unique + lines[position...]
     }
 }
 

@@ -14,6 +14,10 @@ package struct LocalServer: Sendable, Equatable {
     /// binaries, unless the data directory's PG_VERSION file specifies a different one.
     package var version: Int
     package var standbyCluster: StandbyClusterSource?
+    /// The addresses of the other members, if `postgresql.pg_hba_admits_members` is set.
+    var memberAddresses: [IPAddress] = []
+    /// The size in bytes, if `postgresql.max_slot_wal_keep_percent` is set.
+    var walVolumeSize: UInt64?
 
     /// The `restore_command` with which the server runs as a replica, or nil if there is none.
     package var restoreCommand: String? {

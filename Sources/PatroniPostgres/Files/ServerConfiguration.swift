@@ -188,7 +188,7 @@ package struct ServerConfiguration: Sendable {
             return HostBasedAuthentication.text(lines)
         }
         return (
-            text(server.settings.hbaLines, "hba_file", files.hbaFile),
+            text(server.settings.hbaLines(admitting: server.memberAddresses), "hba_file", files.hbaFile),
             text(server.settings.identLines, "ident_file", files.identFile),
             server.version >= 190_000 ? text(server.settings.hostsLines, "hosts_file", files.hostsFile) : nil
         )

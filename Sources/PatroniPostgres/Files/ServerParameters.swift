@@ -28,6 +28,11 @@ package enum ServerParameters {
             result = result.adjustedForCitus(
                 localHost: settings.localAddress(usesUnixSocket: settings.usesUnixSocket)["host"])
         }
+        if result["max_slot_wal_keep_size"] == nil, settings.slotRetentionPercent > 0, let size = server.walVolumeSize {
+            // Some network file systems report more than PostgreSQL accepts.
+            let megabytes = Int(size >> 20) * settings.slotRetentionPercent / 100
+            result["max_slot_wal_keep_size"] = "\(min(max(megabytes, 64), Int(Int32.max)))MB"
+        }
         if result["wal_level"] == "hot_standby" { result["wal_level"] = "replica" }
         convertWALKeepSegments(&result)
         for name in ["hba_file", "ident_file", "hosts_file"] {

@@ -71,10 +71,15 @@ final class ConfigurationManager {
         await scripts.update(settings)
         let hasNewAccessRules =
             previous.hbaLines != settings.hbaLines || previous.identLines != settings.identLines
-            || previous.hostsLines != settings.hostsLines
+            || previous.hostsLines != settings.hostsLines || previous.hbaAdmitsMembers != settings.hbaAdmitsMembers
         guard !isUnchanged || force else { return }
         // The caller of a forced reload runs the callback.
         if await reconcile(force: force || hasNewAccessRules), !force { await runReloadCallback() }
+    }
+
+    func admitMembers(on hosts: [String]) async {
+        instance.recordMemberAddresses(hosts.compactMap { IPAddress($0) })
+        await writer.writeAuthenticationFiles()
     }
 
     nonisolated func parameter(_ name: String, by deadline: Moment) async -> ParameterReading? {
@@ -157,6 +162,7 @@ final class ConfigurationManager {
         guard let due = nextFileRepair, time.now >= due else { return }
         nextFileRepair = nil
         Task {
+            if await instance.measureWALVolume() { await reconcile(force: false) }
             var failure: String?
             do throws(JobFailure) { try await writer.repairFiles() } catch { failure = "\(error)" }
             if let failure, failure != lastRepairFailure {

@@ -30,6 +30,9 @@ package final class LocalInstance {
     private(set) var settingsRevision = 0
     /// Set while a restore is replacing the data directory, so that a missing directory is not taken for an empty one.
     private(set) var dataDirectoryObstacle: String?
+    /// See ``LocalServer/memberAddresses``.
+    private var memberAddresses: [IPAddress] = []
+    private var walVolumeSize: UInt64?
 
     init(
         _ configuration: AgentConfiguration, cluster: ClusterSettings, binaries: PostgresBinaries?,
@@ -78,14 +81,29 @@ package final class LocalInstance {
             throw JobFailure(
                 "could not read file \"\(directory)/PG_VERSION\". HINT: Check that the data volume is mounted.")
         }
+        if walVolumeSize == nil { await measureWALVolume() }
         return server(version: version)
+    }
+
+    /// Returns whether the size has changed. Small changes are ignored, because some file systems report them constantly.
+    @discardableResult
+    func measureWALVolume() async -> Bool {
+        let directory = ServerFiles(settings).walDirectory
+        guard settings.slotRetentionPercent > 0, let space = await offPool({ try? FileSystemSpace.at(directory) }),
+            case let size = space.usedBytes + space.availableBytes, size > 0
+        else { return false }
+        if let walVolumeSize, max(size, walVolumeSize) - min(size, walVolumeSize) < walVolumeSize / 20 { return false }
+        walVolumeSize = size
+        return true
     }
 
     /// Builds a ``LocalServer`` from the current settings. Uses `version` instead of reading the PostgreSQL version from
     /// the data directory.
     func server(version: Int) -> LocalServer {
-        LocalServer(
+        var server = LocalServer(
             scope: scope, name: name, settings: settings, version: version, standbyCluster: cluster.standbyCluster)
+        (server.memberAddresses, server.walVolumeSize) = (memberAddresses, walVolumeSize)
+        return server
     }
 
     func update(_ settings: PostgresSettings, cluster: ClusterSettings) {
@@ -105,6 +123,8 @@ package final class LocalInstance {
         update(baseSettings, cluster: cluster)
         return true
     }
+
+    func recordMemberAddresses(_ addresses: [IPAddress]) { memberAddresses = addresses }
 
     /// Stores the version that the running server reports, which includes the minor version.
     func recordVersion(of running: RunningServer) { version = running.version }

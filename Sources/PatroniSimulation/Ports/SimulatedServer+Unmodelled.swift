@@ -18,6 +18,7 @@ extension SimulatedServer {
     func archiveShutdownSegment(by deadline: Moment) async throws(JobFailure) {}
     func checkLiveness(by deadline: Moment) async -> PrimaryLiveness { .noSignOfLife }
     func parameter(_ name: String, by deadline: Moment) async -> ParameterReading? { nil }
+    func admitMembers(on hosts: [String]) async {}
     func setStandbyLeader(_ isStandbyLeader: Bool) async {}
     func setConfirmsDemotion(_ confirmsDemotion: Bool) async {}
     func isShutdownWaitingForSessions() async -> Bool { false }

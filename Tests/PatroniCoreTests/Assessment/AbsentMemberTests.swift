@@ -46,6 +46,14 @@ import Testing
         }
     }
 
+    @Test func `a pod that the chart has scaled away is not missing`() {
+        var facts = Scene.healthy
+        facts.cluster.status.retainedSlots = ["pg1", "pg2", "pg3", "pg4", "pg5"]
+        facts.settings.chartMembers = ["pg1", "pg2", "pg3", "pg4"]
+        let missing = Assessment(facts).problems.filter { $0.code == .memberMissing }
+        #expect(missing.map(\.advice.description).map { $0.contains("kubectl describe pod pg4") } == [true])
+    }
+
     @Test func `a member that has returned after its removal is reported`() {
         var facts = Scene.healthy
         facts.settings.removedMembers = ["pg3"]

@@ -136,6 +136,16 @@ extension Cluster {
         #expect(all { $0.leader = Leader(name: "beta") } == [])
     }
 
+    @Test(arguments: [0, 1]) func `the last member waits for a pod with a lower ordinal`(ordinal: Int) {
+        let name = MemberName("shop-\(ordinal)")
+        var cluster = Cluster.healthy
+        cluster.members = [cluster.members[0]]
+        cluster.members[0].name = name
+        cluster.leader = Leader(name: name)
+        cluster.placePods(terminating: [name])
+        #expect(PodDeparture(of: name, in: cluster, settings: ClusterSettings())?.isMemberStillNeeded == (ordinal > 0))
+    }
+
     @Test func `a drain and a rolling update are not delayed`() {
         #expect(waiting(terminating: "alpha") == [])
         #expect(waiting(terminating: "beta", "gamma") == [])

@@ -32,12 +32,12 @@ roles: []
 
 # The dynamic configuration (Patroni's `bootstrap.dcs`), described in docs/configuration.md. Set PostgreSQL parameters and pg_hba
 # here, under `postgresql`. Changes are applied to the running cluster without restarting pods (see applyDcs).
-# A new cluster with three or more members has `synchronous_mode: quorum`, unless you set synchronous_mode here.
+# A new cluster has `synchronous_mode: quorum`, unless you set synchronous_mode here.
 dcs:
   # Without failsafe mode, an outage of the Kubernetes API server stops writes in every cluster.
   failsafe_mode: true
-# If true, a Job merges `dcs` into the running cluster's dynamic configuration whenever `dcs` or the image changes. The Job does not
-# change settings that are not in `dcs`, and never changes `standby_cluster` or `pause`. With backups, it always sets `backup`.
+# If true, a Job applies `dcs` to the running cluster whenever `dcs`, `replicas` or the image changes. It restores the settings that you
+# remove from `dcs`. It keeps other settings, and never changes `standby_cluster` or `pause`. With backups, it always sets `backup`.
 applyDcs: true
 # Each member's local configuration (docs/configuration.md), such as log, tags, bootstrap, watchdog and callbacks. It overrides the
 # settings of the image and the chart. A change causes a rolling restart.
@@ -55,17 +55,16 @@ store: ''
 # `store: configmaps` and you render the chart without access to Kubernetes, as Argo CD does.
 podsService: ''
 # With `lease`, the leader lock is a Lease, and EndpointSlices route clients to the leader. The other keys stay in `store`.
-# If empty, the leader lock is in `store` too. The exception is a new cluster with `store: endpoints` on Kubernetes 1.33 or later,
-# which uses a Lease because Endpoints are deprecated. To migrate a running cluster, set `lease` and run `helm upgrade` twice. Each
-# run restarts all pods (docs/kubernetes.md).
+# If empty, the leader lock is in `store` too, and with `store: endpoints` the leader holds both locks. To migrate a running cluster,
+# set `lease` and run `helm upgrade` twice. Each run restarts all pods (docs/kubernetes.md).
 leaderObject: ''
 # If you render the chart without access to Kubernetes (Argo CD), set this to true for the first of those two upgrades only.
 changesOver: false
 # Connect to the API servers directly instead of through the `kubernetes` Service, which shortens the delay if one of them fails.
-# This requires a permission in the namespace `default` (rbac.apiServers), and is disabled without it. If empty, a new cluster uses
-# false, and an existing cluster keeps its setting.
+# This requires a permission in the namespace `default` (rbac.apiServers), and is disabled without it. If empty, it is false, but a
+# cluster from chart 3.4.0 or earlier keeps its setting.
 bypassApiService: ''
-# The values of the role label. Use `master` if your clients or Services still select that value.
+# The values of the role label. Use `master` if your clients or Services still select that value. You can change them at any time.
 leaderLabelValue: primary
 standbyLeaderLabelValue: primary
 followerLabelValue: replica
@@ -89,7 +88,7 @@ existingSecret: ''
 
 # TLS for the REST API and PostgreSQL. Members verify each other with this certificate, so monitor its expiry.
 tls:
-  # The source of the certificate. If empty, a new cluster uses chart, and an existing cluster keeps its setting (none in chart 1.0.0).
+  # The source of the certificate. If empty, it is chart, but a cluster without TLS from chart 3.4.0 or earlier keeps none.
   #   chart: The chart generates a certificate that is valid for 100 years, and keeps it in the Secret SCOPE-tls.
   #   secret: The existing Secret `secretName` has tls.crt, tls.key and ca.crt, issued for the name SCOPE.NAMESPACE.svc.
   #   cert-manager: `issuer` issues the certificate. The issuer must provide its CA certificate, which ACME issuers do not.
@@ -217,6 +216,9 @@ service:
   type: ClusterIP
   port: 5432
   annotations: {}
+  # With `store: configmaps`, route to the leader's pod even if Kubernetes marks it as not ready. Set this to false while a member runs
+  # Patroni, which leaves the leader label on a dead pod.
+  publishNotReadyAddresses: true
 
 # Run PgBouncer behind the Service SCOPE-pooler. It routes clients to the primary, and pauses them during a switchover.
 # It uses transaction pooling, so use the other Services for session state (SET, LISTEN, advisory locks, prepared statements).

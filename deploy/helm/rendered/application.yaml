@@ -1,76 +1,115 @@
-# Rendered by scripts/render-charts from chart 017edac86d59876c
+# Rendered by scripts/render-charts from chart d993e7a1bfc75067
 ---
-# Source: patroni/templates/apply-dcs.yaml
-# Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
-# pod. The pod is not a member, and therefore has none of the cluster's labels.
-apiVersion: batch/v1
-kind: Job
+# Source: patroni/templates/pgbouncer.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
 metadata:
-  name: 'demo-dcs-811196a2'
+  name: 'demo-pooler'
   labels:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
 spec:
-  backoffLimit: 10
-  template:
-    metadata:
-      labels:
-        app.kubernetes.io/name: patroni-dcs
-      annotations:
-        patroni/dcs: "a5db52e8d65a1886"
-    spec:
-      restartPolicy: OnFailure
-      serviceAccountName: "demo"
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 999
-        runAsGroup: 999
-        fsGroup: 999
-        # Not at every start: on a large volume that takes minutes.
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          type: RuntimeDefault
-      containers:
-      - name: patronictl
-        image: "patroni:latest"
-        imagePullPolicy: "IfNotPresent"
-        command: [patronictl, edit-config, --force, --apply, /etc/patroni/dcs.json]
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities:
-            drop: [ALL]
-        env:
-        - name: PATRONICTL_CONFIG_FILE
-          value: /etc/patroni
-        - name: PATRONI_SCOPE
-          value: "demo"
-        - name: PATRONI_KUBERNETES_NAMESPACE
-          valueFrom:
-            fieldRef:
-              fieldPath: metadata.namespace
-        - name: PATRONI_KUBERNETES_BYPASS_API_SERVICE
-          value: "false"
-        - name: PATRONI_KUBERNETES_USE_ENDPOINTS
-          value: "false"
-        - name: PATRONI_KUBERNETES_LABELS
-          value: '{application: patroni, cluster-name: demo}'
-        resources:
-          requests:
-            cpu: 10m
-            memory: 64Mi
-        volumeMounts:
-        - name: settings
-          mountPath: /etc/patroni
-      volumes:
-      - name: settings
-        secret:
-          secretName: 'demo-settings'
+  podSelector:
+    matchLabels:
+      patroni/client-of: "demo"
+      app.kubernetes.io/name: patroni-pooler
+  policyTypes: [Ingress]
+  ingress:
+  - from:
+    - podSelector:
+        matchLabels:
+          application: patroni
+          cluster-name: "demo"
+    ports:
+    - {port: 8009, protocol: TCP}
+  - ports:
+    - {port: 6432, protocol: TCP}
+
+---
+# Source: patroni/templates/policies.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: "demo"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+spec:
+  podSelector:
+    matchLabels:
+      application: patroni
+      cluster-name: "demo"
+  policyTypes: [Ingress]
+  ingress:
+  # Members connect to each other for replication and for failsafe mode. The Job for `databases` and the pooler connect too.
+  - from:
+    - podSelector:
+        matchLabels:
+          patroni/client-of: "demo"
+    - podSelector:
+        matchLabels:
+          application: patroni
+          cluster-name: "demo"
+    ports:
+    - {port: 5432, protocol: TCP}
+    - {port: 8008, protocol: TCP}
+    - {port: 8009, protocol: TCP}
+  - ports:
+    - {port: 5432, protocol: TCP}
+    - {port: 6432, protocol: TCP}
+
+---
+# Source: patroni/templates/pgbouncer.yaml
+apiVersion: "policy/v1"
+kind: PodDisruptionBudget
+metadata:
+  name: 'demo-pooler'
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      patroni/client-of: "demo"
+      app.kubernetes.io/name: patroni-pooler
+---
+# Source: patroni/templates/policies.yaml
+# policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
+apiVersion: "policy/v1"
+kind: PodDisruptionBudget
+metadata:
+  name: "demo"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      application: patroni
+      cluster-name: "demo"
+---
+# Source: patroni/templates/rbac.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: "demo"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
 ---
 # Source: patroni/templates/databases.yaml
----
 # The Job below adds the password and the URIs. They are not rendered, so upgrades leave them unchanged.
 apiVersion: v1
 kind: Secret
@@ -80,7 +119,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
   annotations:
     # The role survives `helm uninstall` and its removal from the values, so its password must survive too.
     helm.sh/resource-policy: keep
@@ -93,6 +132,7 @@ data:
   pooler-host: "ZGVtby1wb29sZXIuZGF0YWJhc2VzLnN2Yw=="
   port: "NTQzMg=="
 ---
+# Source: patroni/templates/databases.yaml
 # The Job below adds the password and the URIs. They are not rendered, so upgrades leave them unchanged.
 apiVersion: v1
 kind: Secret
@@ -102,7 +142,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
   annotations:
     # The role survives `helm uninstall` and its removal from the values, so its password must survive too.
     helm.sh/resource-policy: keep
@@ -115,75 +155,127 @@ data:
   pooler-host: "ZGVtby1wb29sZXIuZGF0YWJhc2VzLnN2Yw=="
   port: "NTQzMg=="
 ---
-# Applies `roles` and `databases` at every upgrade or sync, because a password in an existingSecret might have changed. Jobs are
-# immutable, so the name contains a hash of the pod and the revision. It is not a Helm hook: `helm install --wait` runs hooks only
-# after the application is ready, which requires this Job.
-apiVersion: batch/v1
-kind: Job
+# Source: patroni/templates/settings.yaml
+# The *.yml files of this Secret override the image's configuration, in alphabetical order. An unused file is empty,
+# because Kubernetes keeps a key that is removed from stringData.
+apiVersion: v1
+kind: Secret
 metadata:
-  name: 'demo-db-8cc9b1f9'
+  name: 'demo-settings'
   labels:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
   annotations:
-    argocd.argoproj.io/sync-options: Force=true,Replace=true
-spec:
-  # An extension is missing until the primary's pod has the new image.
-  backoffLimit: 20
-  template:
-    metadata:
-      labels:
-        app.kubernetes.io/name: patroni-databases
-        patroni/client-of: "demo"
-    spec:
-      restartPolicy: OnFailure
-      serviceAccountName: "demo"
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 999
-        runAsGroup: 999
-        fsGroup: 999
-        # Not at every start: on a large volume that takes minutes.
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          type: RuntimeDefault
-      containers:
-      - name: apply
-        image: "patroni:latest"
-        imagePullPolicy: "IfNotPresent"
-        command: [apply-databases]
-        terminationMessagePolicy: FallbackToLogsOnError
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities:
-            drop: [ALL]
-        env:
-        # Kubernetes expands $(NAME) in a value, and turns $$ into $.
-        - name: DEFINITIONS
-          value: "{\"databases\":[{\"extensions\":[\"pg_trgm\"],\"name\":\"shop\",\"owner\":\"shop\"}],\"isStandbyCluster\":false,\"roles\":[{\"database\":\"shop\",\"name\":\"shop\",\"secretName\":\"demo-role-shop\"},{\"database\":\"shop\",\"existingSecret\":\"reports\",\"memberOf\":[\"pg_read_all_data\"],\"name\":\"shop_reports\",\"passwordVariable\":\"ROLE_PASSWORD_1\",\"secretName\":\"demo-role-shop-reports\"}]}"
-        - name: PGHOST
-          value: 'demo.databases.svc'
-        - name: PGPORT
-          value: "5432"
-        - name: PGUSER
-          value: "postgres"
-        - name: PGPASSWORD
-          valueFrom:
-            secretKeyRef:
-              name: "shop-passwords"
-              key: superuser-password
-        - name: ROLE_PASSWORD_1
-          valueFrom:
-            secretKeyRef:
-              name: "reports"
-              key: "password"
-        resources:
-          requests:
-            cpu: 10m
-            memory: 64Mi
+    patroni/cluster: '{"bypass":false,"chosen":["tls"],"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":false}'
+type: Opaque
+stringData:
+  1-chart.yml: |
+    bootstrap:
+      dcs:
+        failsafe_mode: true
+        helm_chart:
+          applied:
+            failsafe_mode: true
+          members:
+          - demo-0
+          - demo-1
+          - demo-2
+        synchronous_mode: quorum
+    postgresql:
+      pg_hba_admits_members: true
+  1-pgbouncer.yml: |
+    postgresql:
+      before_stop: /usr/local/bin/pooler stops /etc/patroni/pooler.ini
+  pooler.ini: |
+    [pooler]
+    members = demo-members
+    poolers = demo-poolers
+    socket = /run/pgbouncer/.s.PGSQL.6432
+    target = /run/pgbouncer/primary.ini
+  pgbouncer.ini: |
+    [databases]
+    %include /run/pgbouncer/primary.ini
+    [pgbouncer]
+    auth_file = /run/pgbouncer/userlist.txt
+    auth_type = scram-sha-256
+    auth_user = postgres
+    client_login_timeout = 70
+    default_pool_size = 20
+    ignore_startup_parameters = extra_float_digits
+    listen_addr = *
+    listen_port = 6432
+    max_client_conn = 1000
+    pidfile = /run/pgbouncer/pgbouncer.pid
+    pool_mode = transaction
+    query_wait_timeout = 70
+    server_connect_timeout = 2
+    server_login_retry = 0.1
+    stats_users = postgres
+    tcp_keepalive = 1
+    tcp_keepcnt = 3
+    tcp_keepidle = 4
+    tcp_keepintvl = 2
+    tcp_user_timeout = 10000
+    unix_socket_dir = /run/pgbouncer
+  1-backups.yml: '{}'
+  2-values.yml: |
+    {}
+  # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
+  # After a site switchover, reapplying standby_cluster would demote the primary.
+  dcs.json: "{\"failsafe_mode\":true,\"helm_chart\":{\"defaults\":{\"postgresql\":{\"max_slot_wal_keep_percent\":25,\"pg_hba\":[\"local all all peer\",\"host all all all scram-sha-256\",\"host replication standby all scram-sha-256\"],\"use_pg_rewind\":true},\"synchronous_mode\":\"quorum\"},\"members\":[\"demo-0\",\"demo-1\",\"demo-2\"]}}"
+
+---
+# Source: patroni/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: "demo"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+rules:
+- apiGroups: ['']
+  resources: ["configmaps"]
+  # Only `patronictl remove` requires delete and deletecollection.
+  verbs: [create, get, list, patch, update, watch, delete, deletecollection]
+- apiGroups: ['']
+  resources: [pods]
+  verbs: [get, list, patch, update, watch]
+# The agents take the values of the role label from the Services. `patronictl kubernetes migrate-labels` changes their selectors.
+- apiGroups: ['']
+  resources: [services]
+  verbs: [list, watch, patch]
+# The Job for `roles` writes the passwords and URIs.
+- apiGroups: ['']
+  resources: [secrets]
+  resourceNames:
+  - "demo-role-shop"
+  - "demo-role-shop-reports"
+  verbs: [get, patch]
+---
+# Source: patroni/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: "demo"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: "demo"
+subjects:
+- kind: ServiceAccount
+  name: "demo"
+  namespace: "databases"
+
 ---
 # Source: patroni/templates/pgbouncer.yaml
 # Every PgBouncer routes clients to the primary. Only readiness removes the PgBouncer of a failed node from this Service.
@@ -195,7 +287,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
 spec:
   type: "ClusterIP"
   selector:
@@ -206,6 +298,7 @@ spec:
     targetPort: 6432
     protocol: TCP
 ---
+# Source: patroni/templates/pgbouncer.yaml
 # A stopping primary resolves this name to pause every PgBouncer, including one that is starting or stopping.
 apiVersion: v1
 kind: Service
@@ -215,7 +308,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -225,6 +318,83 @@ spec:
   ports:
   - {name: pause, port: 8009, protocol: TCP}
 ---
+# Source: patroni/templates/services.yaml
+# Routes clients to the primary.
+apiVersion: v1
+kind: Service
+metadata:
+  name: "demo"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+spec:
+  type: "ClusterIP"
+  # Only the label decides. A pod on a NotReady node is marked as not ready, even if its primary is still accepting writes.
+  publishNotReadyAddresses: true
+  selector:
+    application: patroni
+    cluster-name: "demo"
+    role: "primary"
+  ports:
+  - port: 5432
+    targetPort: 5432
+    protocol: TCP
+---
+# Source: patroni/templates/services.yaml
+# Routes clients to the replicas.
+apiVersion: v1
+kind: Service
+metadata:
+  name: 'demo-repl'
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+  annotations:
+    patroni/cluster: '{"bypass":false,"chosen":["tls"],"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":false}'
+spec:
+  type: ClusterIP
+  selector:
+    application: patroni
+    cluster-name: "demo"
+    role: "replica"
+  ports:
+  - port: 5432
+    targetPort: 5432
+    protocol: TCP
+---
+# Source: patroni/templates/services.yaml
+# Gives every pod a DNS name.
+apiVersion: v1
+kind: Service
+metadata:
+  name: "demo-members"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    application: patroni
+    cluster-name: "demo"
+  ports:
+  - name: postgresql
+    port: 5432
+    targetPort: 5432
+    protocol: TCP
+  - name: patroni
+    port: 8008
+    targetPort: 8008
+    protocol: TCP
+
+---
+# Source: patroni/templates/pgbouncer.yaml
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -233,7 +403,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
 spec:
   replicas: 2
   selector:
@@ -320,284 +490,6 @@ spec:
           - {key: pooler.ini, path: pooler.ini}
           - {key: pgbouncer.ini, path: pgbouncer.ini}
 ---
-apiVersion: "policy/v1"
-kind: PodDisruptionBudget
-metadata:
-  name: 'demo-pooler'
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels:
-      patroni/client-of: "demo"
-      app.kubernetes.io/name: patroni-pooler
----
-apiVersion: networking.k8s.io/v1
-kind: NetworkPolicy
-metadata:
-  name: 'demo-pooler'
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-spec:
-  podSelector:
-    matchLabels:
-      patroni/client-of: "demo"
-      app.kubernetes.io/name: patroni-pooler
-  policyTypes: [Ingress]
-  ingress:
-  - from:
-    - podSelector:
-        matchLabels:
-          application: patroni
-          cluster-name: "demo"
-    ports:
-    - {port: 8009, protocol: TCP}
-  - ports:
-    - {port: 6432, protocol: TCP}
----
-# Source: patroni/templates/policies.yaml
-# policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
-apiVersion: "policy/v1"
-kind: PodDisruptionBudget
-metadata:
-  name: "demo"
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels:
-      application: patroni
-      cluster-name: "demo"
----
-apiVersion: networking.k8s.io/v1
-kind: NetworkPolicy
-metadata:
-  name: "demo"
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-spec:
-  podSelector:
-    matchLabels:
-      application: patroni
-      cluster-name: "demo"
-  policyTypes: [Ingress]
-  ingress:
-  # Members connect to each other for replication and for failsafe mode. The Job for `databases` and the pooler connect too.
-  - from:
-    - podSelector:
-        matchLabels:
-          patroni/client-of: "demo"
-    - podSelector:
-        matchLabels:
-          application: patroni
-          cluster-name: "demo"
-    ports:
-    - {port: 5432, protocol: TCP}
-    - {port: 8008, protocol: TCP}
-    - {port: 8009, protocol: TCP}
-  - ports:
-    - {port: 5432, protocol: TCP}
-    - {port: 6432, protocol: TCP}
----
-# Source: patroni/templates/rbac.yaml
-apiVersion: v1
-kind: ServiceAccount
-metadata:
-  name: "demo"
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: "demo"
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-rules:
-- apiGroups: ['']
-  resources: ["configmaps"]
-  # Only `patronictl remove` requires delete and deletecollection.
-  verbs: [create, get, list, patch, update, watch, delete, deletecollection]
-- apiGroups: ['']
-  resources: [pods]
-  verbs: [get, list, patch, update, watch]
-# The Job for `roles` writes the passwords and URIs.
-- apiGroups: ['']
-  resources: [secrets]
-  resourceNames:
-  - "demo-role-shop"
-  - "demo-role-shop-reports"
-  verbs: [get, patch]
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: "demo"
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: Role
-  name: "demo"
-subjects:
-- kind: ServiceAccount
-  name: "demo"
-  namespace: "databases"
----
-# Source: patroni/templates/services.yaml
-# Routes clients to the primary.
-apiVersion: v1
-kind: Service
-metadata:
-  name: "demo"
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-spec:
-  type: "ClusterIP"
-  # Only the label decides. A pod on a NotReady node is marked as not ready, even if its primary is still accepting writes.
-  publishNotReadyAddresses: true
-  selector:
-    application: patroni
-    cluster-name: "demo"
-    role: "primary"
-  ports:
-  - port: 5432
-    targetPort: 5432
-    protocol: TCP
----
-# Routes clients to the replicas.
-apiVersion: v1
-kind: Service
-metadata:
-  name: 'demo-repl'
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-  annotations:
-    patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":false}'
-spec:
-  type: ClusterIP
-  selector:
-    application: patroni
-    cluster-name: "demo"
-    role: "replica"
-  ports:
-  - port: 5432
-    targetPort: 5432
-    protocol: TCP
----
-# Gives every pod a DNS name.
-apiVersion: v1
-kind: Service
-metadata:
-  name: "demo-members"
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-spec:
-  clusterIP: None
-  publishNotReadyAddresses: true
-  selector:
-    application: patroni
-    cluster-name: "demo"
-  ports:
-  - name: postgresql
-    port: 5432
-    targetPort: 5432
-    protocol: TCP
-  - name: patroni
-    port: 8008
-    targetPort: 8008
-    protocol: TCP
----
-# Source: patroni/templates/settings.yaml
-# The *.yml files of this Secret override the image's configuration, in alphabetical order.
-apiVersion: v1
-kind: Secret
-metadata:
-  name: 'demo-settings'
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-  annotations:
-    patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":false}'
-type: Opaque
-stringData:
-  1-chart.yml: |
-    bootstrap:
-      dcs:
-        failsafe_mode: true
-        synchronous_mode: quorum
-  1-pgbouncer.yml: |
-    postgresql:
-      before_stop: /usr/local/bin/pooler stops /etc/patroni/pooler.ini
-  pooler.ini: |
-    [pooler]
-    members = demo-members
-    poolers = demo-poolers
-    socket = /run/pgbouncer/.s.PGSQL.6432
-    target = /run/pgbouncer/primary.ini
-  pgbouncer.ini: |
-    [databases]
-    %include /run/pgbouncer/primary.ini
-    [pgbouncer]
-    auth_file = /run/pgbouncer/userlist.txt
-    auth_type = scram-sha-256
-    auth_user = postgres
-    client_login_timeout = 70
-    default_pool_size = 20
-    ignore_startup_parameters = extra_float_digits
-    listen_addr = *
-    listen_port = 6432
-    max_client_conn = 1000
-    pidfile = /run/pgbouncer/pgbouncer.pid
-    pool_mode = transaction
-    query_wait_timeout = 70
-    server_connect_timeout = 2
-    server_login_retry = 0.1
-    stats_users = postgres
-    tcp_keepalive = 1
-    tcp_keepcnt = 3
-    tcp_keepidle = 4
-    tcp_keepintvl = 2
-    tcp_user_timeout = 10000
-    unix_socket_dir = /run/pgbouncer
-  # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
-  # After a site switchover, reapplying standby_cluster would demote the primary.
-  dcs.json: "{\"failsafe_mode\":true}"
----
 # Source: patroni/templates/statefulset.yaml
 apiVersion: apps/v1
 kind: StatefulSet
@@ -607,7 +499,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
 spec:
   replicas: 3
   serviceName: "demo-members"
@@ -676,8 +568,29 @@ spec:
         # It does not create the data directory, which is absent while a restore or an upgrade is replacing it.
         - |
           [ -e /usr/local/bin/apply-databases ] || { echo 'backups and storage.wal require an image for chart 3.3.0 or later'; exit 1; }
-          mkdir -p /home/postgres/pgdata/pgroot
-          [ ! -d /home/postgres/pgdata/pgroot/data ] || chmod 0700 /home/postgres/pgdata/pgroot/data
+          root=/home/postgres/pgdata/pgroot
+          mkdir -p $root
+          for directory in $root $root/data; do
+            [ ! -d $directory ] || { [ -r $directory ] && [ -w $directory ] && [ -x $directory ]; } || {
+              echo "cannot use \"$directory\": it is owned by UID $(stat -c %u $directory), and the pod runs as UID $(id -u)"
+              echo 'HINT: Restore the previous user, or also change the value "group". Kubernetes then grants access, if the volume supports fsGroup.'
+              exit 1
+            }
+          done
+          cd $root
+          [ ! -d data ] || [ -O data ] || mv -T data data.previous-owner
+          if [ -d data.previous-owner ]; then
+            echo "taking over the data directory from UID $(stat -c %u data.previous-owner)"
+            mkdir -p data.new-owner
+            find data.previous-owner -mindepth 1 -maxdepth 1 -exec mv -t data.new-owner {} +
+            rmdir data.previous-owner
+          fi
+          if [ -d data.new-owner ]; then
+            mv -T data.new-owner data
+            sync .
+            [ -O data ] || { echo 'the UID has changed again, so the container restarts'; exit 1; }
+          fi
+          [ ! -d data ] || chmod 0700 data
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
           allowPrivilegeEscalation: false
@@ -846,3 +759,153 @@ spec:
       resources:
         requests:
           storage: "5Gi"
+---
+# Source: patroni/templates/apply-dcs.yaml
+# Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
+# pod. The pod is not a member, and therefore has none of the cluster's labels.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: 'demo-dcs-9dc13257'
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+spec:
+  backoffLimit: 10
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: patroni-dcs
+        patroni/client-of: "demo"
+      annotations:
+        patroni/dcs: "3e7483a0299342d9"
+    spec:
+      restartPolicy: OnFailure
+      serviceAccountName: "demo"
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 999
+        runAsGroup: 999
+        fsGroup: 999
+        # Not at every start: on a large volume that takes minutes.
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+      - name: patronictl
+        image: "patroni:latest"
+        imagePullPolicy: "IfNotPresent"
+        command: [patronictl, edit-config, --force, --apply, /etc/patroni/dcs.json]
+        terminationMessagePolicy: FallbackToLogsOnError
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities:
+            drop: [ALL]
+        env:
+        - name: PATRONICTL_CONFIG_FILE
+          value: /etc/patroni
+        - name: PATRONI_SCOPE
+          value: "demo"
+        - name: PATRONI_KUBERNETES_NAMESPACE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.namespace
+        - name: PATRONI_KUBERNETES_BYPASS_API_SERVICE
+          value: "false"
+        - name: PATRONI_KUBERNETES_USE_ENDPOINTS
+          value: "false"
+        - name: PATRONI_KUBERNETES_LABELS
+          value: '{application: patroni, cluster-name: demo}'
+        - name: PATRONI_RESTAPI_USERNAME
+          value: "patroni"
+        - name: PATRONI_RESTAPI_PASSWORD
+          valueFrom:
+            secretKeyRef:
+              name: "shop-passwords"
+              key: restapi-password
+        resources:
+          requests:
+            cpu: 10m
+            memory: 64Mi
+        volumeMounts:
+        - name: settings
+          mountPath: /etc/patroni
+      volumes:
+      - name: settings
+        secret:
+          secretName: 'demo-settings'
+
+---
+# Source: patroni/templates/databases.yaml
+# Applies `roles` and `databases` at every upgrade or sync, because a password in an existingSecret might have changed. Jobs are
+# immutable, so the name contains a hash of the pod and the revision. It is not a Helm hook: `helm install --wait` runs hooks only
+# after the application is ready, which requires this Job.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: 'demo-db-8cc9b1f9'
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+  annotations:
+    argocd.argoproj.io/sync-options: Force=true,Replace=true
+spec:
+  # An extension is missing until the primary's pod has the new image.
+  backoffLimit: 20
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: patroni-databases
+        patroni/client-of: "demo"
+    spec:
+      restartPolicy: OnFailure
+      serviceAccountName: "demo"
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 999
+        runAsGroup: 999
+        fsGroup: 999
+        # Not at every start: on a large volume that takes minutes.
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+      - name: apply
+        image: "patroni:latest"
+        imagePullPolicy: "IfNotPresent"
+        command: [apply-databases]
+        terminationMessagePolicy: FallbackToLogsOnError
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities:
+            drop: [ALL]
+        env:
+        # Kubernetes expands $(NAME) in a value, and turns $$ into $.
+        - name: DEFINITIONS
+          value: "{\"databases\":[{\"extensions\":[\"pg_trgm\"],\"name\":\"shop\",\"owner\":\"shop\"}],\"isStandbyCluster\":false,\"roles\":[{\"database\":\"shop\",\"name\":\"shop\",\"secretName\":\"demo-role-shop\"},{\"database\":\"shop\",\"existingSecret\":\"reports\",\"memberOf\":[\"pg_read_all_data\"],\"name\":\"shop_reports\",\"passwordVariable\":\"ROLE_PASSWORD_1\",\"secretName\":\"demo-role-shop-reports\"}]}"
+        - name: PGHOST
+          value: 'demo.databases.svc'
+        - name: PGPORT
+          value: "5432"
+        - name: PGUSER
+          value: "postgres"
+        - name: PGPASSWORD
+          valueFrom:
+            secretKeyRef:
+              name: "shop-passwords"
+              key: superuser-password
+        - name: ROLE_PASSWORD_1
+          valueFrom:
+            secretKeyRef:
+              name: "reports"
+              key: "password"
+        resources:
+          requests:
+            cpu: 10m
+            memory: 64Mi

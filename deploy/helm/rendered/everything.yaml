@@ -1,237 +1,6 @@
-# Rendered by scripts/render-charts from chart 017edac86d59876c
----
-# Source: patroni/templates/monitoring.yaml
-apiVersion: monitoring.coreos.com/v1
-kind: PodMonitor
-metadata:
-  name: "batman"
-  labels:
-    application: patroni
-    cluster-name: "batman"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-    prometheus: main
-spec:
-  selector:
-    matchLabels:
-      application: patroni
-      cluster-name: "batman"
-  podMetricsEndpoints:
-  - port: patroni
-    path: /metrics
-    interval: "1m"
-    scheme: https
-    tlsConfig:
-      ca:
-        secret:
-          name: "batman-tls"
-          key: ca.crt
-      serverName: "batman.databases.svc"
----
-# Runbook: docs/troubleshooting.md#alerts
-apiVersion: monitoring.coreos.com/v1
-kind: PrometheusRule
-metadata:
-  name: "batman"
-  labels:
-    application: patroni
-    cluster-name: "batman"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-    prometheus: main
-spec:
-  groups:
-  - name: patroni
-    rules:
-    - alert: PatroniNoPrimary
-      expr: sum by (scope) ((patroni_primary{namespace="databases",scope="batman"} + patroni_standby_leader{namespace="databases",scope="batman"}) * patroni_postgres_running{namespace="databases",scope="batman"}) == 0 or
-        absent(patroni_primary{namespace="databases",scope="batman"})
-      for: 1m
-      labels: {severity: critical, scope: "batman"}
-      annotations: {summary: 'batman has no primary, or its primary is unreachable'}
-    - alert: PatroniTwoPrimaries
-      expr: sum by (scope) (patroni_primary{namespace="databases",scope="batman"} unless (patroni_postgres_running{namespace="databases",scope="batman"} == 0 unless patroni_postgres_state{namespace="databases",scope="batman"} == -1)) > 1
-      for: 1m
-      labels: {severity: critical, scope: "batman"}
-      annotations: {summary: 'Split-brain: more than one member of batman reports that it is the primary'}
-    - alert: PatroniFailsafe
-      expr: max by (scope) (patroni_failsafe_mode_is_active{namespace="databases",scope="batman"}) == 1
-      for: 1m
-      labels: {severity: critical, scope: "batman"}
-      annotations: {summary: 'batman is in failsafe mode: the DCS is unreachable, and writes stop if any member becomes unreachable'}
-    - alert: PatroniSilent
-      expr: up{container="patroni",namespace="databases",pod=~"batman-[0-9]+"} == 0
-      for: 5m
-      labels: {severity: warning, scope: "batman"}
-      annotations: {summary: 'The agent at {{ $labels.instance }} is unreachable'}
-    - alert: PatroniStoreSilent
-      expr: time() - patroni_dcs_last_seen{namespace="databases",scope="batman"} > 60
-      for: 1m
-      labels: {severity: warning, scope: "batman"}
-      annotations: {summary: '{{ $labels.name }} in batman cannot reach the DCS'}
-    - alert: PatroniNoSynchronousStandby
-      expr: sum by (scope) (patroni_sync_standby{namespace="databases",scope="batman"} + patroni_quorum_standby{namespace="databases",scope="batman"}) == 0
-        and on (scope) patroni_sealed_failover_possible{namespace="databases",scope="batman"}
-      for: 2m
-      labels: {severity: critical, scope: "batman"}
-      annotations: {summary: 'batman has no synchronous standby: a failover can lose data, or commits block in strict mode'}
-    - alert: PatroniWritesBlocked
-      expr: patroni_writes_blocked{namespace="databases",scope="batman"} == 1
-      for: 2m
-      labels: {severity: critical, scope: "batman"}
-      annotations: {summary: 'New clients cannot write to batman'}
-    - alert: PatroniStopped
-      expr: patroni_postgres_running{namespace="databases",scope="batman"} == 0
-      for: 10m
-      labels: {severity: warning, scope: "batman"}
-      annotations: {summary: 'PostgreSQL is not running on {{ $labels.name }} in batman'}
-    - alert: PatroniMemberMissing
-      expr: (sum(patroni_postgres_running{namespace="databases",scope="batman"}) or vector(0))
-        < 5
-      for: 10m
-      labels: {severity: warning, scope: "batman"}
-      annotations: {summary: 'PostgreSQL is not running on all members of batman'}
-    - alert: PatroniReplicaNotStreaming
-      expr: patroni_postgres_streaming{namespace="databases",scope="batman"} == 0 and patroni_replica{namespace="databases",scope="batman"} == 1
-      for: 10m
-      labels: {severity: warning, scope: "batman"}
-      annotations: {summary: 'The replica {{ $labels.name }} in batman is not streaming'}
-    - alert: PatroniReplicaBehind
-      expr: max by (scope) (patroni_xlog_location{namespace="databases",scope="batman"}) - on (scope) group_right () patroni_xlog_replayed_location{namespace="databases",scope="batman"} > 5
-        and patroni_replica{namespace="databases",scope="batman"} == 1
-      for: 5m
-      labels: {severity: warning, scope: "batman"}
-      annotations: {summary: 'The replica {{ $labels.name }} in batman has high replay lag'}
-    - alert: PatroniChangesPrimaryOften
-      expr: changes(max by (scope) (patroni_postgres_timeline{namespace="databases",scope="batman"} > 0
-        and patroni_primary{namespace="databases",scope="batman"} + patroni_standby_leader{namespace="databases",scope="batman"} > 0)[1h:15s]) > 2
-      labels: {severity: warning, scope: "batman"}
-      annotations: {summary: 'batman has had more than two failovers or switchovers in an hour'}
-    - alert: PatroniArchivingFails
-      expr: increase(pg_stat_archiver_failed_count{namespace="databases",pod=~"batman-[0-9]+"}[5m]) > 0 or max by (scope) (patroni_archive_failing{namespace="databases",scope="batman"}) == 1
-      for: 10m
-      labels: {severity: critical, scope: "batman"}
-      annotations: {summary: 'WAL archiving is failing in batman, so WAL is filling the disk'}
-    - alert: PatroniBackupOverdue
-      expr: max by (scope) (patroni_backup_overdue{namespace="databases",scope="batman"}) == 1
-      for: 1h
-      labels: {severity: critical, scope: "batman"}
-      annotations: {summary: 'batman has no recent usable backup'}
-    - alert: PatroniRestoreTestOverdue
-      expr: max by (scope) (patroni_restore_test_overdue{namespace="databases",scope="batman"}) == 1
-      for: 1h
-      labels: {severity: warning, scope: "batman"}
-      annotations: {summary: 'batman has no recent successful restore test'}
-    - alert: PatroniBackupProblem
-      expr: max by (scope, name) (patroni_backup_problems{namespace="databases",scope="batman"}) > 0
-      for: 30m
-      labels: {severity: warning, scope: "batman"}
-      annotations: {summary: '{{ $labels.name }} in batman reports a problem with backups or WAL archiving'}
-    - alert: PatroniVirtualIPUnavailable
-      expr: max by (scope) (patroni_virtual_ip_serving{namespace="databases",scope="batman"}) == 0
-      for: 1m
-      labels: {severity: critical, scope: "batman"}
-      annotations: {summary: 'No member of batman serves its virtual IP'}
-    - alert: PatroniVirtualIPNotReady
-      expr: max by (scope, name) (patroni_virtual_ip_ready{namespace="databases",scope="batman"}) == 0
-      for: 5m
-      labels: {severity: warning, scope: "batman"}
-      annotations: {summary: '{{ $labels.name }} in batman cannot serve the virtual IP'}
-    - alert: PatroniProblem
-      expr: max by (scope, code, level, member) (patroni_problem{namespace="databases",scope="batman"} unless on (level) label_replace(vector(1), "level", "info", "", "")
-        unless on (code) label_replace(vector(1), "code", "member-missing", "", ""))
-      for: 10m
-      labels: {severity: warning, scope: "batman"}
-      annotations: {summary: 'batman has the problem {{ $labels.code }}: run "patronictl why"'}
-    - alert: PatroniDiskFilling
-      expr: min by (scope, name, path) (patroni_volume_seconds_until_full{namespace="databases",scope="batman"}) < 4 * 3600
-        and min by (scope, name, path) (patroni_volume_available_bytes{namespace="databases",scope="batman"} / patroni_volume_size_bytes{namespace="databases",scope="batman"}) <= 0.25
-      for: 10m
-      labels: {severity: critical, scope: "batman"}
-      annotations: {summary: 'The volume of {{ $labels.path }} on {{ $labels.name }} in batman will be full within four hours'}
-    - alert: PatroniPaused
-      expr: max by (scope) (patroni_is_paused{namespace="databases",scope="batman"}) == 1
-      for: 1h
-      labels: {severity: warning, scope: "batman"}
-      annotations: {summary: 'batman is in maintenance mode, so automatic failover is disabled'}
-    - alert: PatroniPendingRestart
-      expr: patroni_pending_restart{namespace="databases",scope="batman"} == 1
-      for: 1d
-      labels: {severity: info, scope: "batman"}
-      annotations: {summary: 'A parameter change on {{ $labels.name }} in batman requires a PostgreSQL restart'}
-  - name: patroni-maintenance
-    rules:
-    - alert: PatroniEtcdNoQuorum
-      expr: max by (scope) (patroni_etcd_has_quorum{namespace="databases",scope="batman"}
-        and time() - patroni_maintenance_last_run_timestamp_seconds{namespace="databases",scope="batman"} < 300) == 0
-      for: 1m
-      labels: {severity: critical, scope: "batman"}
-      annotations: {summary: 'The etcd cluster of batman has lost quorum, so no failover is possible'}
-    - alert: PatroniEtcdMemberDown
-      expr: max by (scope) (patroni_etcd_voters{namespace="databases",scope="batman"} - patroni_etcd_healthy_voters{namespace="databases",scope="batman"}
-        and time() - patroni_maintenance_last_run_timestamp_seconds{namespace="databases",scope="batman"} < 300) > 0
-      for: 5m
-      labels: {severity: warning, scope: "batman"}
-      annotations: {summary: 'An etcd member of batman is unhealthy or unreachable'}
-    - alert: PatroniCertificateNotRenewed
-      expr: max by (scope, node) (patroni_certificate_expiry_timestamp_seconds{namespace="databases",scope="batman"}) - time() < 110 * 86400
-      for: 10m
-      labels: {severity: warning, scope: "batman"}
-      annotations: {summary: 'The certificate of {{ $labels.node }} in batman is overdue for renewal'}
-    - alert: PatroniCertificateExpiring
-      expr: max by (scope, node) (patroni_certificate_expiry_timestamp_seconds{namespace="databases",scope="batman"}) - time() < 14 * 86400
-      for: 10m
-      labels: {severity: critical, scope: "batman"}
-      annotations: {summary: 'The certificate of {{ $labels.node }} in batman expires within 14 days'}
-    - alert: PatroniMaintenanceFailing
-      expr: max by (scope, name) (time() - patroni_maintenance_last_run_timestamp_seconds{namespace="databases",scope="batman"} > 300
-        or patroni_maintenance_failing_jobs{namespace="databases",scope="batman"} > 0
-        or (patroni_version{namespace="databases",scope="batman"} unless patroni_maintenance_failing_jobs{namespace="databases",scope="batman"}) and on (scope) patroni_maintenance_failing_jobs{namespace="databases",scope="batman"})
-      for: 10m
-      labels: {severity: warning, scope: "batman"}
-      annotations: {summary: 'patroni-care on {{ $labels.name }} in batman is stopped or failing'}
----
-# Source: patroni/templates/pgbouncer.yaml
-# Every PgBouncer routes clients to the primary. Only readiness removes the PgBouncer of a failed node from this Service.
-apiVersion: v1
-kind: Service
-metadata:
-  name: 'batman-pooler'
-  labels:
-    application: patroni
-    cluster-name: "batman"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-  annotations:
-    team: db
-spec:
-  type: "NodePort"
-  selector:
-    application: patroni
-    cluster-name: "batman"
-  ports:
-  - port: 6432
-    targetPort: 6432
-    protocol: TCP
+# Rendered by scripts/render-charts from chart d993e7a1bfc75067
 ---
 # Source: patroni/templates/policies.yaml
-# policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
-apiVersion: "policy/v1"
-kind: PodDisruptionBudget
-metadata:
-  name: "batman"
-  labels:
-    application: patroni
-    cluster-name: "batman"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-spec:
-  maxUnavailable: 2
-  selector:
-    matchLabels:
-      application: patroni
-      cluster-name: "batman"
----
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -240,7 +9,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
 spec:
   podSelector:
     matchLabels:
@@ -264,135 +33,29 @@ spec:
   - ports:
     - {port: 5432, protocol: TCP}
     - {port: 6432, protocol: TCP}
+
 ---
-# Source: patroni/templates/rbac.yaml
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
+# Source: patroni/templates/policies.yaml
+# policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
+apiVersion: "policy/v1"
+kind: PodDisruptionBudget
 metadata:
   name: "batman"
   labels:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-rules:
-- apiGroups: ['']
-  resources: ["endpoints"]
-  # Only `patronictl remove` requires delete and deletecollection.
-  verbs: [create, get, list, patch, update, watch, delete, deletecollection]
-- apiGroups: ['']
-  resources: [pods]
-  verbs: [get, list, patch, update, watch]
-- apiGroups: ['']
-  resources: [services]
-  verbs: [create]
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: "batman"
-  labels:
-    application: patroni
-    cluster-name: "batman"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: Role
-  name: "batman"
-subjects:
-- kind: ServiceAccount
-  name: "db"
-  namespace: "databases"
----
-# Source: patroni/templates/services.yaml
-# Routes clients to the primary.
-apiVersion: v1
-kind: Service
-metadata:
-  name: "batman"
-  labels:
-    application: patroni
-    cluster-name: "batman"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-  annotations:
-    service.beta.kubernetes.io/aws-load-balancer-internal: "true"
+    helm.sh/chart: "patroni-3.5.0"
 spec:
-  type: "LoadBalancer"
-  ports:
-  - port: 6432
-    targetPort: 5432
-    protocol: TCP
----
-# Routes clients to the replicas.
-apiVersion: v1
-kind: Service
-metadata:
-  name: 'batman-repl'
-  labels:
-    application: patroni
-    cluster-name: "batman"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-  annotations:
-    patroni/cluster: '{"bypass":true,"lock":"store","podsService":"batman-pods","restapiUser":true,"store":"endpoints","tls":true}'
-spec:
-  type: ClusterIP
+  maxUnavailable: 2
   selector:
-    application: patroni
-    cluster-name: "batman"
-    role: "standby"
-  ports:
-  - port: 6432
-    targetPort: 5432
-    protocol: TCP
----
-# Gives every pod a DNS name.
-apiVersion: v1
-kind: Service
-metadata:
-  name: "batman-pods"
-  labels:
-    application: patroni
-    cluster-name: "batman"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-spec:
-  clusterIP: None
-  publishNotReadyAddresses: true
-  selector:
-    application: patroni
-    cluster-name: "batman"
-  ports:
-  - name: postgresql
-    port: 5432
-    targetPort: 5432
-    protocol: TCP
-  - name: patroni
-    port: 8008
-    targetPort: 8008
-    protocol: TCP
----
-# Prevents garbage collection of the Endpoints of this name, which hold the dynamic configuration.
-apiVersion: v1
-kind: Service
-metadata:
-  name: 'batman-config'
-  labels:
-    application: patroni
-    cluster-name: "batman"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-  annotations:
-    # Kubernetes deletes the Endpoints together with the Service.
-    helm.sh/resource-policy: keep
-spec:
-  clusterIP: None
+    matchLabels:
+      application: patroni
+      cluster-name: "batman"
 ---
 # Source: patroni/templates/settings.yaml
-# The *.yml files of this Secret override the image's configuration, in alphabetical order.
+# The *.yml files of this Secret override the image's configuration, in alphabetical order. An unused file is empty,
+# because Kubernetes keeps a key that is removed from stringData.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -401,9 +64,9 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
   annotations:
-    patroni/cluster: '{"bypass":true,"lock":"store","podsService":"batman-pods","restapiUser":true,"store":"endpoints","tls":true}'
+    patroni/cluster: '{"bypass":true,"chosen":["tls","bypass"],"lock":"both","podsService":"batman-pods","restapiUser":true,"store":"endpoints","tls":true}'
 type: Opaque
 stringData:
   1-chart.yml: |
@@ -428,6 +91,7 @@ stringData:
       certfile: /etc/certificates/tls.crt
       keyfile: /etc/certificates/tls.key
     postgresql:
+      pg_hba_admits_members: true
       parameters:
         ssl: 'on'
         ssl_cert_file: /etc/certificates/tls.crt
@@ -472,6 +136,7 @@ stringData:
     tcp_keepintvl = 2
     tcp_user_timeout = 10000
     unix_socket_dir = /run/pgbouncer
+  1-backups.yml: '{}'
   2-values.yml: |
     bootstrap:
       backup:
@@ -489,6 +154,172 @@ stringData:
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
   dcs.json: "{}"
+
+---
+# Source: patroni/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: "batman"
+  labels:
+    application: patroni
+    cluster-name: "batman"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+rules:
+- apiGroups: ['']
+  resources: ["endpoints"]
+  # Only `patronictl remove` requires delete and deletecollection.
+  verbs: [create, get, list, patch, update, watch, delete, deletecollection]
+- apiGroups: ['']
+  resources: [pods]
+  verbs: [get, list, patch, update, watch]
+# The agents take the values of the role label from the Services. `patronictl kubernetes migrate-labels` changes their selectors.
+- apiGroups: ['']
+  resources: [services]
+  verbs: [list, watch, patch]
+- apiGroups: ['']
+  resources: [services]
+  verbs: [create]
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  verbs: [create, get, list, patch, watch, deletecollection]
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [create, get, patch]
+---
+# Source: patroni/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: "batman"
+  labels:
+    application: patroni
+    cluster-name: "batman"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: "batman"
+subjects:
+- kind: ServiceAccount
+  name: "db"
+  namespace: "databases"
+
+---
+# Source: patroni/templates/pgbouncer.yaml
+# Every PgBouncer routes clients to the primary. Only readiness removes the PgBouncer of a failed node from this Service.
+apiVersion: v1
+kind: Service
+metadata:
+  name: 'batman-pooler'
+  labels:
+    application: patroni
+    cluster-name: "batman"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+  annotations:
+    team: db
+spec:
+  type: "NodePort"
+  selector:
+    application: patroni
+    cluster-name: "batman"
+  ports:
+  - port: 6432
+    targetPort: 6432
+    protocol: TCP
+
+---
+# Source: patroni/templates/services.yaml
+# Routes clients to the primary.
+apiVersion: v1
+kind: Service
+metadata:
+  name: "batman"
+  labels:
+    application: patroni
+    cluster-name: "batman"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+  annotations:
+    service.beta.kubernetes.io/aws-load-balancer-internal: "true"
+spec:
+  type: "LoadBalancer"
+  ports:
+  - port: 6432
+    targetPort: 5432
+    protocol: TCP
+---
+# Source: patroni/templates/services.yaml
+# Routes clients to the replicas.
+apiVersion: v1
+kind: Service
+metadata:
+  name: 'batman-repl'
+  labels:
+    application: patroni
+    cluster-name: "batman"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+  annotations:
+    patroni/cluster: '{"bypass":true,"chosen":["tls","bypass"],"lock":"both","podsService":"batman-pods","restapiUser":true,"store":"endpoints","tls":true}'
+spec:
+  type: ClusterIP
+  selector:
+    application: patroni
+    cluster-name: "batman"
+    role: "standby"
+  ports:
+  - port: 6432
+    targetPort: 5432
+    protocol: TCP
+---
+# Source: patroni/templates/services.yaml
+# Gives every pod a DNS name.
+apiVersion: v1
+kind: Service
+metadata:
+  name: "batman-pods"
+  labels:
+    application: patroni
+    cluster-name: "batman"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    application: patroni
+    cluster-name: "batman"
+  ports:
+  - name: postgresql
+    port: 5432
+    targetPort: 5432
+    protocol: TCP
+  - name: patroni
+    port: 8008
+    targetPort: 8008
+    protocol: TCP
+---
+# Source: patroni/templates/services.yaml
+# Prevents garbage collection of the Endpoints of this name, which hold the dynamic configuration.
+apiVersion: v1
+kind: Service
+metadata:
+  name: 'batman-config'
+  labels:
+    application: patroni
+    cluster-name: "batman"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+  annotations:
+    # Kubernetes deletes the Endpoints together with the Service.
+    helm.sh/resource-policy: keep
+spec:
+  clusterIP: None
+
 ---
 # Source: patroni/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -499,7 +330,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
 spec:
   replicas: 5
   serviceName: "batman-pods"
@@ -593,8 +424,29 @@ spec:
         - -ec
         # It does not create the data directory, which is absent while a restore or an upgrade is replacing it.
         - |
-          mkdir -p /home/postgres/pgdata/pgroot
-          [ ! -d /home/postgres/pgdata/pgroot/data ] || chmod 0700 /home/postgres/pgdata/pgroot/data
+          root=/home/postgres/pgdata/pgroot
+          mkdir -p $root
+          for directory in $root $root/data; do
+            [ ! -d $directory ] || { [ -r $directory ] && [ -w $directory ] && [ -x $directory ]; } || {
+              echo "cannot use \"$directory\": it is owned by UID $(stat -c %u $directory), and the pod runs as UID $(id -u)"
+              echo 'HINT: Restore the previous user, or also change the value "group". Kubernetes then grants access, if the volume supports fsGroup.'
+              exit 1
+            }
+          done
+          cd $root
+          [ ! -d data ] || [ -O data ] || mv -T data data.previous-owner
+          if [ -d data.previous-owner ]; then
+            echo "taking over the data directory from UID $(stat -c %u data.previous-owner)"
+            mkdir -p data.new-owner
+            find data.previous-owner -mindepth 1 -maxdepth 1 -exec mv -t data.new-owner {} +
+            rmdir data.previous-owner
+          fi
+          if [ -d data.new-owner ]; then
+            mv -T data.new-owner data
+            sync .
+            [ -O data ] || { echo 'the UID has changed again, so the container restarts'; exit 1; }
+          fi
+          [ ! -d data ] || chmod 0700 data
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
           allowPrivilegeEscalation: false
@@ -673,6 +525,10 @@ spec:
           value: "true"
         - name: PATRONI_KUBERNETES_USE_ENDPOINTS
           value: "true"
+        - name: PATRONI_KUBERNETES_LEADER_OBJECT
+          value: lease
+        - name: PATRONI_KUBERNETES_MIGRATE_LOCK_FROM
+          value: "endpoints"
         - name: PATRONI_KUBERNETES_LABELS
           value: '{application: patroni, cluster-name: batman}'
         - name: PATRONI_KUBERNETES_LEADER_LABEL_VALUE
@@ -847,7 +703,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
 spec:
   secretName: "batman-tls"
   dnsNames:
@@ -871,3 +727,196 @@ spec:
   issuerRef:
     name: "company"
     kind: "ClusterIssuer"
+
+---
+# Source: patroni/templates/monitoring.yaml
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: "batman"
+  labels:
+    application: patroni
+    cluster-name: "batman"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+    prometheus: main
+spec:
+  selector:
+    matchLabels:
+      application: patroni
+      cluster-name: "batman"
+  podMetricsEndpoints:
+  - port: patroni
+    path: /metrics
+    interval: "1m"
+    scheme: https
+    tlsConfig:
+      ca:
+        secret:
+          name: "batman-tls"
+          key: ca.crt
+      serverName: "batman.databases.svc"
+---
+# Source: patroni/templates/monitoring.yaml
+# Runbook: docs/troubleshooting.md#alerts
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: "batman"
+  labels:
+    application: patroni
+    cluster-name: "batman"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+    prometheus: main
+spec:
+  groups:
+  - name: patroni
+    rules:
+    - alert: PatroniNoPrimary
+      expr: sum by (scope) ((patroni_primary{namespace="databases",scope="batman"} + patroni_standby_leader{namespace="databases",scope="batman"}) * patroni_postgres_running{namespace="databases",scope="batman"}) == 0 or
+        absent(patroni_primary{namespace="databases",scope="batman"})
+      for: 1m
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'batman has no primary, or its primary is unreachable'}
+    - alert: PatroniTwoPrimaries
+      expr: sum by (scope) (patroni_primary{namespace="databases",scope="batman"} unless (patroni_postgres_running{namespace="databases",scope="batman"} == 0 unless patroni_postgres_state{namespace="databases",scope="batman"} == -1)) > 1
+      for: 1m
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'Split-brain: more than one member of batman reports that it is the primary'}
+    - alert: PatroniFailsafe
+      expr: max by (scope) (patroni_failsafe_mode_is_active{namespace="databases",scope="batman"}) == 1
+      for: 1m
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'batman is in failsafe mode: the DCS is unreachable, and writes stop if any member becomes unreachable'}
+    - alert: PatroniSilent
+      expr: up{container="patroni",namespace="databases",pod=~"batman-[0-9]+"} == 0
+      for: 5m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'The agent at {{ $labels.instance }} is unreachable'}
+    - alert: PatroniStoreSilent
+      expr: time() - patroni_dcs_last_seen{namespace="databases",scope="batman"} > 60
+      for: 1m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: '{{ $labels.name }} in batman cannot reach the DCS'}
+    - alert: PatroniNoSynchronousStandby
+      expr: sum by (scope) (patroni_sync_standby{namespace="databases",scope="batman"} + patroni_quorum_standby{namespace="databases",scope="batman"}) == 0
+        and on (scope) patroni_sealed_failover_possible{namespace="databases",scope="batman"}
+      for: 2m
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'batman has no synchronous standby: a failover can lose data, or commits block in strict mode'}
+    - alert: PatroniWritesBlocked
+      expr: patroni_writes_blocked{namespace="databases",scope="batman"} == 1
+      for: 2m
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'New clients cannot write to batman'}
+    - alert: PatroniStopped
+      expr: patroni_postgres_running{namespace="databases",scope="batman"} == 0
+      for: 10m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'PostgreSQL is not running on {{ $labels.name }} in batman'}
+    - alert: PatroniMemberMissing
+      expr: (sum(patroni_postgres_running{namespace="databases",scope="batman"}) or vector(0))
+        < 5
+      for: 10m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'PostgreSQL is not running on all members of batman'}
+    - alert: PatroniReplicaNotStreaming
+      expr: patroni_postgres_streaming{namespace="databases",scope="batman"} == 0 and patroni_replica{namespace="databases",scope="batman"} == 1
+      for: 10m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'The replica {{ $labels.name }} in batman is not streaming'}
+    - alert: PatroniReplicaBehind
+      expr: max by (scope) (patroni_xlog_location{namespace="databases",scope="batman"}) - on (scope) group_right () patroni_xlog_replayed_location{namespace="databases",scope="batman"} > 5
+        and patroni_replica{namespace="databases",scope="batman"} == 1
+      for: 5m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'The replica {{ $labels.name }} in batman has high replay lag'}
+    - alert: PatroniChangesPrimaryOften
+      expr: changes(max by (scope) (patroni_postgres_timeline{namespace="databases",scope="batman"} > 0
+        and patroni_primary{namespace="databases",scope="batman"} + patroni_standby_leader{namespace="databases",scope="batman"} > 0)[1h:15s]) > 2
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'batman has had more than two failovers or switchovers in an hour'}
+    - alert: PatroniArchivingFails
+      expr: increase(pg_stat_archiver_failed_count{namespace="databases",pod=~"batman-[0-9]+"}[5m]) > 0 or max by (scope) (patroni_archive_failing{namespace="databases",scope="batman"}) == 1
+      for: 10m
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'WAL archiving is failing in batman, so WAL is filling the disk'}
+    - alert: PatroniBackupOverdue
+      expr: max by (scope) (patroni_backup_overdue{namespace="databases",scope="batman"}) == 1
+      for: 1h
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'batman has no recent usable backup'}
+    - alert: PatroniRestoreTestOverdue
+      expr: max by (scope) (patroni_restore_test_overdue{namespace="databases",scope="batman"}) == 1
+      for: 1h
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'batman has no recent successful restore test'}
+    - alert: PatroniBackupProblem
+      expr: max by (scope, name) (patroni_backup_problems{namespace="databases",scope="batman"}) > 0
+      for: 30m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: '{{ $labels.name }} in batman reports a problem with backups or WAL archiving'}
+    - alert: PatroniVirtualIPUnavailable
+      expr: max by (scope) (patroni_virtual_ip_serving{namespace="databases",scope="batman"}) == 0
+      for: 1m
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'No member of batman serves its virtual IP'}
+    - alert: PatroniVirtualIPNotReady
+      expr: max by (scope, name) (patroni_virtual_ip_ready{namespace="databases",scope="batman"}) == 0
+      for: 5m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: '{{ $labels.name }} in batman cannot serve the virtual IP'}
+    - alert: PatroniProblem
+      expr: max by (scope, code, level, member) (patroni_problem{namespace="databases",scope="batman"} unless on (level) label_replace(vector(1), "level", "info", "", "")
+        unless on (code) label_replace(vector(1), "code", "member-missing", "", ""))
+      for: 10m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'batman has the problem {{ $labels.code }}: run "patronictl why"'}
+    - alert: PatroniDiskFilling
+      expr: min by (scope, name, path) (patroni_volume_seconds_until_full{namespace="databases",scope="batman"}) < 4 * 3600
+        and min by (scope, name, path) (patroni_volume_available_bytes{namespace="databases",scope="batman"} / patroni_volume_size_bytes{namespace="databases",scope="batman"}) <= 0.25
+      for: 10m
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'The volume of {{ $labels.path }} on {{ $labels.name }} in batman will be full within four hours'}
+    - alert: PatroniPaused
+      expr: max by (scope) (patroni_is_paused{namespace="databases",scope="batman"}) == 1
+      for: 1h
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'batman is in maintenance mode, so automatic failover is disabled'}
+    - alert: PatroniPendingRestart
+      expr: patroni_pending_restart{namespace="databases",scope="batman"} == 1
+      for: 1d
+      labels: {severity: info, scope: "batman"}
+      annotations: {summary: 'A parameter change on {{ $labels.name }} in batman requires a PostgreSQL restart'}
+  - name: patroni-maintenance
+    rules:
+    - alert: PatroniEtcdNoQuorum
+      expr: max by (scope) (patroni_etcd_has_quorum{namespace="databases",scope="batman"}
+        and time() - patroni_maintenance_last_run_timestamp_seconds{namespace="databases",scope="batman"} < 300) == 0
+      for: 1m
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'The etcd cluster of batman has lost quorum, so no failover is possible'}
+    - alert: PatroniEtcdMemberDown
+      expr: max by (scope) (patroni_etcd_voters{namespace="databases",scope="batman"} - patroni_etcd_healthy_voters{namespace="databases",scope="batman"}
+        and time() - patroni_maintenance_last_run_timestamp_seconds{namespace="databases",scope="batman"} < 300) > 0
+      for: 5m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'An etcd member of batman is unhealthy or unreachable'}
+    - alert: PatroniCertificateNotRenewed
+      expr: max by (scope, node) (patroni_certificate_expiry_timestamp_seconds{namespace="databases",scope="batman"}) - time() < 110 * 86400
+      for: 10m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'The certificate of {{ $labels.node }} in batman is overdue for renewal'}
+    - alert: PatroniCertificateExpiring
+      expr: max by (scope, node) (patroni_certificate_expiry_timestamp_seconds{namespace="databases",scope="batman"}) - time() < 14 * 86400
+      for: 10m
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'The certificate of {{ $labels.node }} in batman expires within 14 days'}
+    - alert: PatroniMaintenanceFailing
+      expr: max by (scope, name) (time() - patroni_maintenance_last_run_timestamp_seconds{namespace="databases",scope="batman"} > 300
+        or patroni_maintenance_failing_jobs{namespace="databases",scope="batman"} > 0
+        or (patroni_version{namespace="databases",scope="batman"} unless patroni_maintenance_failing_jobs{namespace="databases",scope="batman"}) and on (scope) patroni_maintenance_failing_jobs{namespace="databases",scope="batman"})
+      for: 10m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'patroni-care on {{ $labels.name }} in batman is stopped or failing'}

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 017edac86d59876c
+# Rendered by scripts/render-charts from chart d993e7a1bfc75067
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1
@@ -9,43 +9,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: "demo"
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-rules:
-- apiGroups: ['']
-  resources: ["configmaps"]
-  # Only `patronictl remove` requires delete and deletecollection.
-  verbs: [create, get, list, patch, update, watch, delete, deletecollection]
-- apiGroups: ['']
-  resources: [pods]
-  verbs: [get, list, patch, update, watch]
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: "demo"
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: Role
-  name: "demo"
-subjects:
-- kind: ServiceAccount
-  name: "demo"
-  namespace: "databases"
+    helm.sh/chart: "patroni-3.5.0"
 ---
 # Source: patroni/templates/secret.yaml
 apiVersion: v1
@@ -56,7 +20,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
   annotations:
     # The volumes survive `helm uninstall`, so their passwords must survive it too.
     helm.sh/resource-policy: keep
@@ -65,6 +29,84 @@ stringData:
   superuser-password: "postgres"
   replication-password: "postgres"
   restapi-password: "postgres"
+
+---
+# Source: patroni/templates/settings.yaml
+# The *.yml files of this Secret override the image's configuration, in alphabetical order. An unused file is empty,
+# because Kubernetes keeps a key that is removed from stringData.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: 'demo-settings'
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+  annotations:
+    patroni/cluster: '{"bypass":false,"chosen":["tls"],"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":false}'
+type: Opaque
+stringData:
+  1-chart.yml: |
+    bootstrap:
+      dcs:
+        failsafe_mode: true
+        synchronous_mode: quorum
+    postgresql:
+      pg_hba_admits_members: true
+  1-pgbouncer.yml: '{}'
+  pooler.ini: ''
+  pgbouncer.ini: ''
+  1-backups.yml: '{}'
+  2-values.yml: |
+    {}
+  # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
+  # After a site switchover, reapplying standby_cluster would demote the primary.
+  dcs.json: "{}"
+
+---
+# Source: patroni/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: "demo"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+rules:
+- apiGroups: ['']
+  resources: ["configmaps"]
+  # Only `patronictl remove` requires delete and deletecollection.
+  verbs: [create, get, list, patch, update, watch, delete, deletecollection]
+- apiGroups: ['']
+  resources: [pods]
+  verbs: [get, list, patch, update, watch]
+# The agents take the values of the role label from the Services. `patronictl kubernetes migrate-labels` changes their selectors.
+- apiGroups: ['']
+  resources: [services]
+  verbs: [list, watch, patch]
+---
+# Source: patroni/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: "demo"
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: "demo"
+subjects:
+- kind: ServiceAccount
+  name: "demo"
+  namespace: "databases"
+
 ---
 # Source: patroni/templates/services.yaml
 # Routes clients to the primary.
@@ -76,7 +118,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
 spec:
   type: "ClusterIP"
   # Only the label decides. A pod on a NotReady node is marked as not ready, even if its primary is still accepting writes.
@@ -90,6 +132,7 @@ spec:
     targetPort: 5432
     protocol: TCP
 ---
+# Source: patroni/templates/services.yaml
 # Routes clients to the replicas.
 apiVersion: v1
 kind: Service
@@ -99,9 +142,9 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
   annotations:
-    patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":false}'
+    patroni/cluster: '{"bypass":false,"chosen":["tls"],"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":false}'
 spec:
   type: ClusterIP
   selector:
@@ -113,6 +156,7 @@ spec:
     targetPort: 5432
     protocol: TCP
 ---
+# Source: patroni/templates/services.yaml
 # Gives every pod a DNS name.
 apiVersion: v1
 kind: Service
@@ -122,7 +166,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -138,29 +182,7 @@ spec:
     port: 8008
     targetPort: 8008
     protocol: TCP
----
-# Source: patroni/templates/settings.yaml
-# The *.yml files of this Secret override the image's configuration, in alphabetical order.
-apiVersion: v1
-kind: Secret
-metadata:
-  name: 'demo-settings'
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-  annotations:
-    patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":false}'
-type: Opaque
-stringData:
-  1-chart.yml: |
-    bootstrap:
-      dcs:
-        failsafe_mode: true
-  # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
-  # After a site switchover, reapplying standby_cluster would demote the primary.
-  dcs.json: "{}"
+
 ---
 # Source: patroni/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -171,7 +193,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
 spec:
   replicas: 1
   serviceName: "demo-members"
@@ -238,8 +260,29 @@ spec:
         - -ec
         # It does not create the data directory, which is absent while a restore or an upgrade is replacing it.
         - |
-          mkdir -p /home/postgres/pgdata/pgroot
-          [ ! -d /home/postgres/pgdata/pgroot/data ] || chmod 0700 /home/postgres/pgdata/pgroot/data
+          root=/home/postgres/pgdata/pgroot
+          mkdir -p $root
+          for directory in $root $root/data; do
+            [ ! -d $directory ] || { [ -r $directory ] && [ -w $directory ] && [ -x $directory ]; } || {
+              echo "cannot use \"$directory\": it is owned by UID $(stat -c %u $directory), and the pod runs as UID $(id -u)"
+              echo 'HINT: Restore the previous user, or also change the value "group". Kubernetes then grants access, if the volume supports fsGroup.'
+              exit 1
+            }
+          done
+          cd $root
+          [ ! -d data ] || [ -O data ] || mv -T data data.previous-owner
+          if [ -d data.previous-owner ]; then
+            echo "taking over the data directory from UID $(stat -c %u data.previous-owner)"
+            mkdir -p data.new-owner
+            find data.previous-owner -mindepth 1 -maxdepth 1 -exec mv -t data.new-owner {} +
+            rmdir data.previous-owner
+          fi
+          if [ -d data.new-owner ]; then
+            mv -T data.new-owner data
+            sync .
+            [ -O data ] || { echo 'the UID has changed again, so the container restarts'; exit 1; }
+          fi
+          [ ! -d data ] || chmod 0700 data
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
           allowPrivilegeEscalation: false

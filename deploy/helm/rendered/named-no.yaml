@@ -1,73 +1,34 @@
-# Rendered by scripts/render-charts from chart 017edac86d59876c
+# Rendered by scripts/render-charts from chart d993e7a1bfc75067
 ---
-# Source: patroni/templates/apply-dcs.yaml
-# Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
-# pod. The pod is not a member, and therefore has none of the cluster's labels.
-apiVersion: batch/v1
-kind: Job
+# Source: patroni/templates/policies.yaml
+# policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
+apiVersion: "policy/v1"
+kind: PodDisruptionBudget
 metadata:
-  name: 'no-dcs-cdd67013'
+  name: "no"
   labels:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
 spec:
-  backoffLimit: 10
-  template:
-    metadata:
-      labels:
-        app.kubernetes.io/name: patroni-dcs
-      annotations:
-        patroni/dcs: "2c942b84a033a924"
-    spec:
-      restartPolicy: OnFailure
-      serviceAccountName: "no"
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 999
-        runAsGroup: 999
-        fsGroup: 999
-        # Not at every start: on a large volume that takes minutes.
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          type: RuntimeDefault
-      containers:
-      - name: patronictl
-        image: "patroni:latest"
-        imagePullPolicy: "IfNotPresent"
-        command: [patronictl, edit-config, --force, --apply, /etc/patroni/dcs.json]
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities:
-            drop: [ALL]
-        env:
-        - name: PATRONICTL_CONFIG_FILE
-          value: /etc/patroni
-        - name: PATRONI_SCOPE
-          value: "no"
-        - name: PATRONI_KUBERNETES_NAMESPACE
-          valueFrom:
-            fieldRef:
-              fieldPath: metadata.namespace
-        - name: PATRONI_KUBERNETES_BYPASS_API_SERVICE
-          value: "false"
-        - name: PATRONI_KUBERNETES_USE_ENDPOINTS
-          value: "false"
-        - name: PATRONI_KUBERNETES_LABELS
-          value: '{application: patroni, cluster-name: "no"}'
-        resources:
-          requests:
-            cpu: 10m
-            memory: 64Mi
-        volumeMounts:
-        - name: settings
-          mountPath: /etc/patroni
-      volumes:
-      - name: settings
-        secret:
-          secretName: 'no-settings'
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      application: patroni
+      cluster-name: "no"
+
+---
+# Source: patroni/templates/rbac.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: "no"
+  labels:
+    application: patroni
+    cluster-name: "no"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
 ---
 # Source: patroni/templates/backups.yaml
 # pgBackRest reads this in addition to backups.existingSecret. It is a Secret because the agent owns ConfigMaps with these labels.
@@ -79,7 +40,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
 stringData:
   chart.conf: |
     [global]
@@ -96,168 +57,11 @@ stringData:
 
     [databases.no]
     pg1-path=/home/postgres/pgdata/pgroot/data
----
-# Source: patroni/templates/pgbouncer.yaml
-# Every PgBouncer routes clients to the primary. Only readiness removes the PgBouncer of a failed node from this Service.
-apiVersion: v1
-kind: Service
-metadata:
-  name: 'no-pooler'
-  labels:
-    application: patroni
-    cluster-name: "no"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-spec:
-  type: "ClusterIP"
-  selector:
-    application: patroni
-    cluster-name: "no"
-  ports:
-  - port: 5432
-    targetPort: 6432
-    protocol: TCP
----
-# Source: patroni/templates/policies.yaml
-# policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
-apiVersion: "policy/v1"
-kind: PodDisruptionBudget
-metadata:
-  name: "no"
-  labels:
-    application: patroni
-    cluster-name: "no"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels:
-      application: patroni
-      cluster-name: "no"
----
-# Source: patroni/templates/rbac.yaml
-apiVersion: v1
-kind: ServiceAccount
-metadata:
-  name: "no"
-  labels:
-    application: patroni
-    cluster-name: "no"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: "no"
-  labels:
-    application: patroni
-    cluster-name: "no"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-rules:
-- apiGroups: ['']
-  resources: ["configmaps"]
-  # Only `patronictl remove` requires delete and deletecollection.
-  verbs: [create, get, list, patch, update, watch, delete, deletecollection]
-- apiGroups: ['']
-  resources: [pods]
-  verbs: [get, list, patch, update, watch]
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: "no"
-  labels:
-    application: patroni
-    cluster-name: "no"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: Role
-  name: "no"
-subjects:
-- kind: ServiceAccount
-  name: "no"
-  namespace: "databases"
----
-# Source: patroni/templates/services.yaml
-# Routes clients to the primary.
-apiVersion: v1
-kind: Service
-metadata:
-  name: "no"
-  labels:
-    application: patroni
-    cluster-name: "no"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-spec:
-  type: "ClusterIP"
-  # Only the label decides. A pod on a NotReady node is marked as not ready, even if its primary is still accepting writes.
-  publishNotReadyAddresses: true
-  selector:
-    application: patroni
-    cluster-name: "no"
-    role: "primary"
-  ports:
-  - port: 5432
-    targetPort: 5432
-    protocol: TCP
----
-# Routes clients to the replicas.
-apiVersion: v1
-kind: Service
-metadata:
-  name: 'no-repl'
-  labels:
-    application: patroni
-    cluster-name: "no"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-  annotations:
-    patroni/cluster: '{"bypass":false,"lock":"store","podsService":"no-members","restapiUser":true,"store":"configmaps","tls":true}'
-spec:
-  type: ClusterIP
-  selector:
-    application: patroni
-    cluster-name: "no"
-    role: "replica"
-  ports:
-  - port: 5432
-    targetPort: 5432
-    protocol: TCP
----
-# Gives every pod a DNS name.
-apiVersion: v1
-kind: Service
-metadata:
-  name: "no-members"
-  labels:
-    application: patroni
-    cluster-name: "no"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-spec:
-  clusterIP: None
-  publishNotReadyAddresses: true
-  selector:
-    application: patroni
-    cluster-name: "no"
-  ports:
-  - name: postgresql
-    port: 5432
-    targetPort: 5432
-    protocol: TCP
-  - name: patroni
-    port: 8008
-    targetPort: 8008
-    protocol: TCP
+
 ---
 # Source: patroni/templates/settings.yaml
-# The *.yml files of this Secret override the image's configuration, in alphabetical order.
+# The *.yml files of this Secret override the image's configuration, in alphabetical order. An unused file is empty,
+# because Kubernetes keeps a key that is removed from stringData.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -266,9 +70,9 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
   annotations:
-    patroni/cluster: '{"bypass":false,"lock":"store","podsService":"no-members","restapiUser":true,"store":"configmaps","tls":true}'
+    patroni/cluster: '{"bypass":false,"chosen":["tls"],"lock":"store","podsService":"no-members","restapiUser":true,"store":"configmaps","tls":true}'
 type: Opaque
 stringData:
   1-chart.yml: |
@@ -281,6 +85,19 @@ stringData:
           keep_days: 7
           stanza: databases.no
         failsafe_mode: true
+        helm_chart:
+          applied:
+            backup:
+              full_every_days: 7
+              hour: 1
+              interval_hours: 24
+              keep_days: 7
+              stanza: databases.no
+            failsafe_mode: true
+          members:
+          - no-0
+          - no-1
+          - no-2
         synchronous_mode: quorum
     restapi:
       certfile: /etc/certificates/tls.crt
@@ -294,6 +111,7 @@ stringData:
       certfile: /etc/certificates/tls.crt
       keyfile: /etc/certificates/tls.key
     postgresql:
+      pg_hba_admits_members: true
       parameters:
         ssl: 'on'
         ssl_cert_file: /etc/certificates/tls.crt
@@ -346,9 +164,153 @@ stringData:
         archive_timeout: 60s
     backup:
       manage_stanza: true
+  2-values.yml: |
+    {}
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
-  dcs.json: "{\"backup\":{\"full_every_days\":7,\"hour\":1,\"interval_hours\":24,\"keep_days\":7,\"stanza\":\"databases.no\"},\"failsafe_mode\":true}"
+  dcs.json: "{\"backup\":{\"full_every_days\":7,\"hour\":1,\"interval_hours\":24,\"keep_days\":7,\"stanza\":\"databases.no\"},\"failsafe_mode\":true,\"helm_chart\":{\"defaults\":{\"postgresql\":{\"max_slot_wal_keep_percent\":25,\"pg_hba\":[\"local all all peer\",\"host all all all scram-sha-256\",\"host replication standby all scram-sha-256\"],\"use_pg_rewind\":true},\"synchronous_mode\":\"quorum\"},\"members\":[\"no-0\",\"no-1\",\"no-2\"]}}"
+
+---
+# Source: patroni/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: "no"
+  labels:
+    application: patroni
+    cluster-name: "no"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+rules:
+- apiGroups: ['']
+  resources: ["configmaps"]
+  # Only `patronictl remove` requires delete and deletecollection.
+  verbs: [create, get, list, patch, update, watch, delete, deletecollection]
+- apiGroups: ['']
+  resources: [pods]
+  verbs: [get, list, patch, update, watch]
+# The agents take the values of the role label from the Services. `patronictl kubernetes migrate-labels` changes their selectors.
+- apiGroups: ['']
+  resources: [services]
+  verbs: [list, watch, patch]
+---
+# Source: patroni/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: "no"
+  labels:
+    application: patroni
+    cluster-name: "no"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: "no"
+subjects:
+- kind: ServiceAccount
+  name: "no"
+  namespace: "databases"
+
+---
+# Source: patroni/templates/pgbouncer.yaml
+# Every PgBouncer routes clients to the primary. Only readiness removes the PgBouncer of a failed node from this Service.
+apiVersion: v1
+kind: Service
+metadata:
+  name: 'no-pooler'
+  labels:
+    application: patroni
+    cluster-name: "no"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+spec:
+  type: "ClusterIP"
+  selector:
+    application: patroni
+    cluster-name: "no"
+  ports:
+  - port: 5432
+    targetPort: 6432
+    protocol: TCP
+
+---
+# Source: patroni/templates/services.yaml
+# Routes clients to the primary.
+apiVersion: v1
+kind: Service
+metadata:
+  name: "no"
+  labels:
+    application: patroni
+    cluster-name: "no"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+spec:
+  type: "ClusterIP"
+  # Only the label decides. A pod on a NotReady node is marked as not ready, even if its primary is still accepting writes.
+  publishNotReadyAddresses: true
+  selector:
+    application: patroni
+    cluster-name: "no"
+    role: "primary"
+  ports:
+  - port: 5432
+    targetPort: 5432
+    protocol: TCP
+---
+# Source: patroni/templates/services.yaml
+# Routes clients to the replicas.
+apiVersion: v1
+kind: Service
+metadata:
+  name: 'no-repl'
+  labels:
+    application: patroni
+    cluster-name: "no"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+  annotations:
+    patroni/cluster: '{"bypass":false,"chosen":["tls"],"lock":"store","podsService":"no-members","restapiUser":true,"store":"configmaps","tls":true}'
+spec:
+  type: ClusterIP
+  selector:
+    application: patroni
+    cluster-name: "no"
+    role: "replica"
+  ports:
+  - port: 5432
+    targetPort: 5432
+    protocol: TCP
+---
+# Source: patroni/templates/services.yaml
+# Gives every pod a DNS name.
+apiVersion: v1
+kind: Service
+metadata:
+  name: "no-members"
+  labels:
+    application: patroni
+    cluster-name: "no"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    application: patroni
+    cluster-name: "no"
+  ports:
+  - name: postgresql
+    port: 5432
+    targetPort: 5432
+    protocol: TCP
+  - name: patroni
+    port: 8008
+    targetPort: 8008
+    protocol: TCP
+
 ---
 # Source: patroni/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -359,7 +321,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
 spec:
   replicas: 3
   serviceName: "no-members"
@@ -428,8 +390,29 @@ spec:
         # It does not create the data directory, which is absent while a restore or an upgrade is replacing it.
         - |
           [ -e /usr/local/bin/apply-databases ] || { echo 'backups and storage.wal require an image for chart 3.3.0 or later'; exit 1; }
-          mkdir -p /home/postgres/pgdata/pgroot
-          [ ! -d /home/postgres/pgdata/pgroot/data ] || chmod 0700 /home/postgres/pgdata/pgroot/data
+          root=/home/postgres/pgdata/pgroot
+          mkdir -p $root
+          for directory in $root $root/data; do
+            [ ! -d $directory ] || { [ -r $directory ] && [ -w $directory ] && [ -x $directory ]; } || {
+              echo "cannot use \"$directory\": it is owned by UID $(stat -c %u $directory), and the pod runs as UID $(id -u)"
+              echo 'HINT: Restore the previous user, or also change the value "group". Kubernetes then grants access, if the volume supports fsGroup.'
+              exit 1
+            }
+          done
+          cd $root
+          [ ! -d data ] || [ -O data ] || mv -T data data.previous-owner
+          if [ -d data.previous-owner ]; then
+            echo "taking over the data directory from UID $(stat -c %u data.previous-owner)"
+            mkdir -p data.new-owner
+            find data.previous-owner -mindepth 1 -maxdepth 1 -exec mv -t data.new-owner {} +
+            rmdir data.previous-owner
+          fi
+          if [ -d data.new-owner ]; then
+            mv -T data.new-owner data
+            sync .
+            [ -O data ] || { echo 'the UID has changed again, so the container restarts'; exit 1; }
+          fi
+          [ ! -d data ] || chmod 0700 data
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
           allowPrivilegeEscalation: false
@@ -708,3 +691,87 @@ spec:
       resources:
         requests:
           storage: "5Gi"
+---
+# Source: patroni/templates/apply-dcs.yaml
+# Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
+# pod. The pod is not a member, and therefore has none of the cluster's labels.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: 'no-dcs-f55298db'
+  labels:
+    application: patroni
+    cluster-name: "no"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+spec:
+  backoffLimit: 10
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: patroni-dcs
+        patroni/client-of: "no"
+      annotations:
+        patroni/dcs: "aea0e0a5642605ec"
+    spec:
+      restartPolicy: OnFailure
+      serviceAccountName: "no"
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 999
+        runAsGroup: 999
+        fsGroup: 999
+        # Not at every start: on a large volume that takes minutes.
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+      - name: patronictl
+        image: "patroni:latest"
+        imagePullPolicy: "IfNotPresent"
+        command: [patronictl, edit-config, --force, --apply, /etc/patroni/dcs.json]
+        terminationMessagePolicy: FallbackToLogsOnError
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities:
+            drop: [ALL]
+        env:
+        - name: PATRONICTL_CONFIG_FILE
+          value: /etc/patroni
+        - name: PATRONI_SCOPE
+          value: "no"
+        - name: PATRONI_KUBERNETES_NAMESPACE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.namespace
+        - name: PATRONI_KUBERNETES_BYPASS_API_SERVICE
+          value: "false"
+        - name: PATRONI_KUBERNETES_USE_ENDPOINTS
+          value: "false"
+        - name: PATRONI_KUBERNETES_LABELS
+          value: '{application: patroni, cluster-name: "no"}'
+        - name: PATRONI_RESTAPI_USERNAME
+          value: "patroni"
+        - name: PATRONI_RESTAPI_PASSWORD
+          valueFrom:
+            secretKeyRef:
+              name: "passwords"
+              key: restapi-password
+        resources:
+          requests:
+            cpu: 10m
+            memory: 64Mi
+        volumeMounts:
+        - name: settings
+          mountPath: /etc/patroni
+        - name: certificates
+          mountPath: /etc/certificates
+      volumes:
+      - name: certificates
+        secret:
+          secretName: "certificates"
+          defaultMode: 0440
+      - name: settings
+        secret:
+          secretName: 'no-settings'

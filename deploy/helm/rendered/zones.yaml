@@ -1,73 +1,4 @@
-# Rendered by scripts/render-charts from chart 017edac86d59876c
----
-# Source: patroni/templates/apply-dcs.yaml
-# Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
-# pod. The pod is not a member, and therefore has none of the cluster's labels.
-apiVersion: batch/v1
-kind: Job
-metadata:
-  name: 'demo-dcs-ad9aeb4d'
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-spec:
-  backoffLimit: 10
-  template:
-    metadata:
-      labels:
-        app.kubernetes.io/name: patroni-dcs
-      annotations:
-        patroni/dcs: "905e642df1ae8e24"
-    spec:
-      restartPolicy: OnFailure
-      serviceAccountName: "demo"
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 999
-        runAsGroup: 999
-        fsGroup: 999
-        # Not at every start: on a large volume that takes minutes.
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          type: RuntimeDefault
-      containers:
-      - name: patronictl
-        image: "patroni:latest"
-        imagePullPolicy: "IfNotPresent"
-        command: [patronictl, edit-config, --force, --apply, /etc/patroni/dcs.json]
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities:
-            drop: [ALL]
-        env:
-        - name: PATRONICTL_CONFIG_FILE
-          value: /etc/patroni
-        - name: PATRONI_SCOPE
-          value: "demo"
-        - name: PATRONI_KUBERNETES_NAMESPACE
-          valueFrom:
-            fieldRef:
-              fieldPath: metadata.namespace
-        - name: PATRONI_KUBERNETES_BYPASS_API_SERVICE
-          value: "false"
-        - name: PATRONI_KUBERNETES_USE_ENDPOINTS
-          value: "false"
-        - name: PATRONI_KUBERNETES_LABELS
-          value: '{application: patroni, cluster-name: demo}'
-        resources:
-          requests:
-            cpu: 10m
-            memory: 64Mi
-        volumeMounts:
-        - name: settings
-          mountPath: /etc/patroni
-      volumes:
-      - name: settings
-        secret:
-          secretName: 'demo-settings'
+# Rendered by scripts/render-charts from chart d993e7a1bfc75067
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -79,13 +10,14 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
 spec:
   maxUnavailable: 1
   selector:
     matchLabels:
       application: patroni
       cluster-name: "demo"
+
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1
@@ -96,8 +28,68 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
 ---
+# Source: patroni/templates/settings.yaml
+# The *.yml files of this Secret override the image's configuration, in alphabetical order. An unused file is empty,
+# because Kubernetes keeps a key that is removed from stringData.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: 'demo-settings'
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+  annotations:
+    patroni/cluster: '{"bypass":false,"chosen":["tls"],"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
+type: Opaque
+stringData:
+  1-chart.yml: |
+    bootstrap:
+      dcs:
+        failsafe_mode: true
+        helm_chart:
+          applied:
+            failsafe_mode: true
+            synchronous_cross_site: prefer_remote
+            synchronous_mode: true
+          members:
+          - demo-0
+          - demo-1
+          - demo-2
+        synchronous_cross_site: prefer_remote
+        synchronous_mode: true
+    restapi:
+      certfile: /etc/certificates/tls.crt
+      keyfile: /etc/certificates/tls.key
+      cafile: /etc/certificates/ca.crt
+    # With a client certificate, the agent verifies the other member's certificate against the CA. `insecure` skips only the host
+    # name check, because pod addresses change.
+    ctl:
+      insecure: true
+      cacert: /etc/certificates/ca.crt
+      certfile: /etc/certificates/tls.crt
+      keyfile: /etc/certificates/tls.key
+    postgresql:
+      pg_hba_admits_members: true
+      parameters:
+        ssl: 'on'
+        ssl_cert_file: /etc/certificates/tls.crt
+        ssl_key_file: /etc/certificates/tls.key
+  1-pgbouncer.yml: '{}'
+  pooler.ini: ''
+  pgbouncer.ini: ''
+  1-backups.yml: '{}'
+  2-values.yml: |
+    {}
+  # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
+  # After a site switchover, reapplying standby_cluster would demote the primary.
+  dcs.json: "{\"failsafe_mode\":true,\"helm_chart\":{\"defaults\":{\"postgresql\":{\"max_slot_wal_keep_percent\":25,\"pg_hba\":[\"local all all peer\",\"host all all all scram-sha-256\",\"host replication standby all scram-sha-256\"],\"use_pg_rewind\":true},\"synchronous_mode\":\"quorum\"},\"members\":[\"demo-0\",\"demo-1\",\"demo-2\"]},\"synchronous_cross_site\":\"prefer_remote\",\"synchronous_mode\":true}"
+
+---
+# Source: patroni/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -106,7 +98,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
 rules:
 - apiGroups: ['']
   resources: ["configmaps"]
@@ -115,7 +107,12 @@ rules:
 - apiGroups: ['']
   resources: [pods]
   verbs: [get, list, patch, update, watch]
+# The agents take the values of the role label from the Services. `patronictl kubernetes migrate-labels` changes their selectors.
+- apiGroups: ['']
+  resources: [services]
+  verbs: [list, watch, patch]
 ---
+# Source: patroni/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
@@ -124,7 +121,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -133,6 +130,7 @@ subjects:
 - kind: ServiceAccount
   name: "demo"
   namespace: "databases"
+
 ---
 # Source: patroni/templates/services.yaml
 # Routes clients to the primary.
@@ -144,7 +142,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
 spec:
   type: "ClusterIP"
   # Only the label decides. A pod on a NotReady node is marked as not ready, even if its primary is still accepting writes.
@@ -158,6 +156,7 @@ spec:
     targetPort: 5432
     protocol: TCP
 ---
+# Source: patroni/templates/services.yaml
 # Routes clients to the replicas.
 apiVersion: v1
 kind: Service
@@ -167,9 +166,9 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
   annotations:
-    patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
+    patroni/cluster: '{"bypass":false,"chosen":["tls"],"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
 spec:
   type: ClusterIP
   selector:
@@ -181,6 +180,7 @@ spec:
     targetPort: 5432
     protocol: TCP
 ---
+# Source: patroni/templates/services.yaml
 # Gives every pod a DNS name.
 apiVersion: v1
 kind: Service
@@ -190,7 +190,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -206,47 +206,7 @@ spec:
     port: 8008
     targetPort: 8008
     protocol: TCP
----
-# Source: patroni/templates/settings.yaml
-# The *.yml files of this Secret override the image's configuration, in alphabetical order.
-apiVersion: v1
-kind: Secret
-metadata:
-  name: 'demo-settings'
-  labels:
-    application: patroni
-    cluster-name: "demo"
-    app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
-  annotations:
-    patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
-type: Opaque
-stringData:
-  1-chart.yml: |
-    bootstrap:
-      dcs:
-        failsafe_mode: true
-        synchronous_cross_site: prefer_remote
-        synchronous_mode: true
-    restapi:
-      certfile: /etc/certificates/tls.crt
-      keyfile: /etc/certificates/tls.key
-      cafile: /etc/certificates/ca.crt
-    # With a client certificate, the agent verifies the other member's certificate against the CA. `insecure` skips only the host
-    # name check, because pod addresses change.
-    ctl:
-      insecure: true
-      cacert: /etc/certificates/ca.crt
-      certfile: /etc/certificates/tls.crt
-      keyfile: /etc/certificates/tls.key
-    postgresql:
-      parameters:
-        ssl: 'on'
-        ssl_cert_file: /etc/certificates/tls.crt
-        ssl_key_file: /etc/certificates/tls.key
-  # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
-  # After a site switchover, reapplying standby_cluster would demote the primary.
-  dcs.json: "{\"failsafe_mode\":true,\"synchronous_cross_site\":\"prefer_remote\",\"synchronous_mode\":true}"
+
 ---
 # Source: patroni/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -257,7 +217,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.4.0"
+    helm.sh/chart: "patroni-3.5.0"
 spec:
   replicas: 3
   serviceName: "demo-members"
@@ -331,8 +291,29 @@ spec:
         - -ec
         # It does not create the data directory, which is absent while a restore or an upgrade is replacing it.
         - |
-          mkdir -p /home/postgres/pgdata/pgroot
-          [ ! -d /home/postgres/pgdata/pgroot/data ] || chmod 0700 /home/postgres/pgdata/pgroot/data
+          root=/home/postgres/pgdata/pgroot
+          mkdir -p $root
+          for directory in $root $root/data; do
+            [ ! -d $directory ] || { [ -r $directory ] && [ -w $directory ] && [ -x $directory ]; } || {
+              echo "cannot use \"$directory\": it is owned by UID $(stat -c %u $directory), and the pod runs as UID $(id -u)"
+              echo 'HINT: Restore the previous user, or also change the value "group". Kubernetes then grants access, if the volume supports fsGroup.'
+              exit 1
+            }
+          done
+          cd $root
+          [ ! -d data ] || [ -O data ] || mv -T data data.previous-owner
+          if [ -d data.previous-owner ]; then
+            echo "taking over the data directory from UID $(stat -c %u data.previous-owner)"
+            mkdir -p data.new-owner
+            find data.previous-owner -mindepth 1 -maxdepth 1 -exec mv -t data.new-owner {} +
+            rmdir data.previous-owner
+          fi
+          if [ -d data.new-owner ]; then
+            mv -T data.new-owner data
+            sync .
+            [ -O data ] || { echo 'the UID has changed again, so the container restarts'; exit 1; }
+          fi
+          [ ! -d data ] || chmod 0700 data
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
           allowPrivilegeEscalation: false
@@ -537,3 +518,87 @@ spec:
       resources:
         requests:
           storage: "5Gi"
+---
+# Source: patroni/templates/apply-dcs.yaml
+# Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
+# pod. The pod is not a member, and therefore has none of the cluster's labels.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: 'demo-dcs-6d4b2e2a'
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+spec:
+  backoffLimit: 10
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: patroni-dcs
+        patroni/client-of: "demo"
+      annotations:
+        patroni/dcs: "92e45d22e29d9413"
+    spec:
+      restartPolicy: OnFailure
+      serviceAccountName: "demo"
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 999
+        runAsGroup: 999
+        fsGroup: 999
+        # Not at every start: on a large volume that takes minutes.
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+      - name: patronictl
+        image: "patroni:latest"
+        imagePullPolicy: "IfNotPresent"
+        command: [patronictl, edit-config, --force, --apply, /etc/patroni/dcs.json]
+        terminationMessagePolicy: FallbackToLogsOnError
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities:
+            drop: [ALL]
+        env:
+        - name: PATRONICTL_CONFIG_FILE
+          value: /etc/patroni
+        - name: PATRONI_SCOPE
+          value: "demo"
+        - name: PATRONI_KUBERNETES_NAMESPACE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.namespace
+        - name: PATRONI_KUBERNETES_BYPASS_API_SERVICE
+          value: "false"
+        - name: PATRONI_KUBERNETES_USE_ENDPOINTS
+          value: "false"
+        - name: PATRONI_KUBERNETES_LABELS
+          value: '{application: patroni, cluster-name: demo}'
+        - name: PATRONI_RESTAPI_USERNAME
+          value: "patroni"
+        - name: PATRONI_RESTAPI_PASSWORD
+          valueFrom:
+            secretKeyRef:
+              name: "demo-passwords"
+              key: restapi-password
+        resources:
+          requests:
+            cpu: 10m
+            memory: 64Mi
+        volumeMounts:
+        - name: settings
+          mountPath: /etc/patroni
+        - name: certificates
+          mountPath: /etc/certificates
+      volumes:
+      - name: certificates
+        secret:
+          secretName: "demo-certificate"
+          defaultMode: 0440
+      - name: settings
+        secret:
+          secretName: 'demo-settings'

@@ -9,6 +9,7 @@ values gives the same cluster. Without access to Kubernetes (helm template, Argo
   bypass       whether bypass_api_service is on
   walVolume    whether the pods have a separate volume for WAL
   podsService  the name of the headless Service
+  replicas     the size of the StatefulSet
   isRolledOut  whether all pods have the settings of the StatefulSet and are ready
 
 Any object might have been deleted. For example, enlarging the volumes deletes the StatefulSet. Each setting therefore comes from
@@ -22,6 +23,8 @@ the first source that has it. The result is cached in .Values, because all templ
 {{- include "patroni.fill" (dict "into" $found "from" (include (print "patroni.existing." $source) $ | fromYaml)) -}}
 {{- end -}}
 {{- end -}}
+{{- /* If the values chose a setting, removing that value restores the default. */ -}}
+{{- range (include "patroni.existing.annotation" . | fromYaml).chosen -}}{{- $_ := unset $found . -}}{{- end -}}
 {{- $_ := set .Values "_existing" $found -}}
 {{- end -}}
 {{- toJson .Values._existing -}}
@@ -55,8 +58,22 @@ bypass: {{ eq (get $env "PATRONI_KUBERNETES_BYPASS_API_SERVICE") "true" }}
 {{- $isObserved := eq (int .metadata.generation) (int $status.observedGeneration) -}}
 {{ include "patroni.existing.podSpec" .spec.template.spec }}
 podsService: {{ .spec.serviceName | quote }}
+replicas: {{ $replicas }}
 isRolledOut: {{ and $isObserved (eq $replicas (int $status.updatedReplicas)) (eq $replicas (int $status.readyReplicas)) }}
 {{- end -}}
+{{- end -}}
+
+{{/* The members' pods that have not terminated, as a JSON array. */}}
+{{- define "patroni.existing.memberPods" -}}
+{{- $scope := include "patroni.scope" . -}}
+{{- $pods := list -}}
+{{- range (lookup "v1" "Pod" .Release.Namespace "" | default dict).items -}}
+{{- $isMember := and (regexMatch (printf "^%s-[0-9]+$" (regexQuoteMeta $scope)) .metadata.name) (eq (dig "metadata" "labels" "cluster-name" "" .) $scope) -}}
+{{- if and $isMember (not (has (dig "status" "phase" "" .) (list "Succeeded" "Failed"))) -}}
+{{- $pods = append $pods . -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $pods -}}
 {{- end -}}
 
 {{/*
@@ -64,18 +81,14 @@ Pods that have outlived their StatefulSet. If their locks differ, the result is 
 A terminating pod might still hold the lock, but its other settings are ignored.
 */}}
 {{- define "patroni.existing.pods" -}}
-{{- $scope := include "patroni.scope" . -}}
 {{- $found := dict -}}
 {{- $locks := dict -}}
-{{- range (lookup "v1" "Pod" .Release.Namespace "" | default dict).items -}}
-{{- $isMember := and (regexMatch (printf "^%s-[0-9]+$" (regexQuoteMeta $scope)) .metadata.name) (eq (dig "metadata" "labels" "cluster-name" "" .) $scope) -}}
-{{- if and $isMember (not (has (dig "status" "phase" "" .) (list "Succeeded" "Failed"))) -}}
+{{- range include "patroni.existing.memberPods" . | fromJsonArray -}}
 {{- $pod := include "patroni.existing.podSpec" .spec | fromYaml -}}
 {{- $_ := set $locks $pod.lock true -}}
 {{- $_ := set $found "store" $pod.store -}}
 {{- if not .metadata.deletionTimestamp -}}
 {{- include "patroni.fill" (dict "into" $found "from" (set $pod "podsService" (default "" .spec.subdomain))) -}}
-{{- end -}}
 {{- end -}}
 {{- end -}}
 {{- if $locks -}}
@@ -92,6 +105,7 @@ A terminating pod might still hold the lock, but its other settings are ignored.
 {{- $_ := set $settings "tls" (ne (include "patroni.tls" .) "none") -}}
 {{- $_ := set $settings "restapiUser" (ne (include "patroni.hasUser" .) "") -}}
 {{- $_ := set $settings "bypass" (eq (include "patroni.bypass" .) "true") -}}
+{{- $_ := set $settings "chosen" (list (.Values.tls.from | empty | ternary "" "tls") (kindIs "bool" .Values.bypassApiService | ternary "bypass" "") | compact) -}}
 patroni/cluster: {{ toJson $settings | squote }}
 {{- end -}}
 

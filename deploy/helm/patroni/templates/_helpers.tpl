@@ -169,24 +169,6 @@ tolerations: {{- toYaml . | nindent 0 }}
 securityContext: {{- include "patroni.podSecurity" . | nindent 2 }}
 {{- end -}}
 
-{{/* The dynamic configuration that the Job applies to the running cluster, as JSON. */}}
-{{- define "patroni.appliedDcs" -}}
-{{- $dcs := .Values.applyDcs | ternary (omit .Values.dcs "standby_cluster" "pause") dict | deepCopy -}}
-{{- if .Values.backups.enabled -}}
-{{- $_ := set $dcs "backup" (mergeOverwrite (include "patroni.backupSchedule" . | fromYaml) (.Values.dcs.backup | default dict)) -}}
-{{- end -}}
-{{- toJson $dcs -}}
-{{- end -}}
-
-{{/* The dynamic configuration of a new cluster. The Job does not apply the default mode, so an existing cluster keeps its own. */}}
-{{- define "patroni.initialDcs" -}}
-{{- $dcs := mergeOverwrite (deepCopy .Values.dcs) (include "patroni.appliedDcs" . | fromJson) -}}
-{{- if and (ge (int .Values.replicas) 3) (not (hasKey $dcs "synchronous_mode")) -}}
-{{- $_ := set $dcs "synchronous_mode" "quorum" -}}
-{{- end -}}
-{{- toYaml $dcs -}}
-{{- end -}}
-
 {{- define "patroni.podSecurity" -}}
 runAsNonRoot: true
 {{- if not .Values.openshift }}

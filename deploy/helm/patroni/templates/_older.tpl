@@ -82,6 +82,7 @@ topologySpreadConstraints: []
 siteFromZone: ''
 podDisruptionBudget: {enabled: true, maxUnavailable: 1}
 rbac: {apiServers: true}
+service: {publishNotReadyAddresses: true}
 pgbouncer:
   enabled: false
   mode: sidecar

@@ -14,11 +14,13 @@ spec:
 {{- end }}
 
 {{- define "patroni.applyDcsPod" -}}
+{{- $tls := ne (include "patroni.tls" .) "none" -}}
 metadata:
   labels:
     app.kubernetes.io/name: patroni-dcs
+    {{- include "patroni.clientLabel" . | nindent 4 }}
   annotations:
-    patroni/dcs: {{ include "patroni.appliedDcs" . | sha256sum | trunc 16 | quote }}
+    patroni/dcs: {{ include "patroni.jobDcs" . | sha256sum | trunc 16 | quote }}
 spec:
   restartPolicy: OnFailure
   serviceAccountName: {{ include "patroni.serviceAccount" . | quote }}
@@ -28,16 +30,29 @@ spec:
     image: {{ printf "%s:%s" .Values.image.repository .Values.image.tag | quote }}
     imagePullPolicy: {{ .Values.image.pullPolicy | quote }}
     command: [patronictl, edit-config, --force, --apply, /etc/patroni/dcs.json]
+    terminationMessagePolicy: FallbackToLogsOnError
     securityContext: {{- include "patroni.containerSecurity" . | nindent 6 }}
     env:
     - name: PATRONICTL_CONFIG_FILE
       value: /etc/patroni
     {{- include "patroni.storeVariables" . | nindent 4 }}
+    {{- /* The members report which settings their local configuration overrides. */}}
+    {{- include "patroni.restapiVariables" . | nindent 4 }}
     resources: {{- toYaml .Values.jobs.resources | nindent 6 }}
     volumeMounts:
     - name: settings
       mountPath: /etc/patroni
+    {{- if $tls }}
+    - name: certificates
+      mountPath: /etc/certificates
+    {{- end }}
   volumes:
+  {{- if $tls }}
+  - name: certificates
+    secret:
+      secretName: {{ include "patroni.certificates" . | quote }}
+      defaultMode: 0440
+  {{- end }}
   - name: settings
     secret:
       secretName: '{{ include "patroni.scope" . }}-settings'

@@ -24,6 +24,10 @@ rules:
 - apiGroups: ['']
   resources: [pods]
   verbs: [get, list, patch, update, watch]
+# The agents take the values of the role label from the Services. `patronictl kubernetes migrate-labels` changes their selectors.
+- apiGroups: ['']
+  resources: [services]
+  verbs: [list, watch, patch]
 {{- with include "patroni.roles" . | fromJsonArray }}
 # The Job for `roles` writes the passwords and URIs.
 - apiGroups: ['']

@@ -1,6 +1,7 @@
 {{- include "patroni.complete" . -}}
 {{- /* protocol is said everywhere: older API servers refuse a server-side apply without, as Helm 4 and Argo CD do it. */}}
 {{- $scope := include "patroni.scope" . }}
+{{- $labels := include "patroni.roleLabels" . | fromJson }}
 # Routes clients to the primary.
 apiVersion: v1
 kind: Service
@@ -13,11 +14,13 @@ metadata:
 spec:
   type: {{ .Values.service.type | quote }}
   {{- if eq (include "patroni.store" .) "configmaps" }}
+  {{- if .Values.service.publishNotReadyAddresses }}
   # Only the label decides. A pod on a NotReady node is marked as not ready, even if its primary is still accepting writes.
   publishNotReadyAddresses: true
+  {{- end }}
   selector:
     {{- include "patroni.selector" . | nindent 4 }}
-    role: {{ .Values.leaderLabelValue | quote }}
+    role: {{ $labels.leader | quote }}
   {{- end }}
   ports:
   - port: {{ .Values.service.port }}
@@ -35,7 +38,7 @@ spec:
   type: ClusterIP
   selector:
     {{- include "patroni.selector" . | nindent 4 }}
-    role: {{ .Values.followerLabelValue | quote }}
+    role: {{ $labels.follower | quote }}
   ports:
   - port: {{ .Values.service.port }}
     targetPort: 5432

@@ -1,6 +1,7 @@
 {{- include "patroni.complete" . -}}
 {{- $scope := include "patroni.scope" . }}
-# The *.yml files of this Secret override the image's configuration, in alphabetical order.
+# The *.yml files of this Secret override the image's configuration, in alphabetical order. An unused file is empty,
+# because Kubernetes keeps a key that is removed from stringData.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -24,22 +25,29 @@ stringData:
       cacert: /etc/certificates/ca.crt
       certfile: /etc/certificates/tls.crt
       keyfile: /etc/certificates/tls.key
+    {{- end }}
     postgresql:
+      pg_hba_admits_members: true
+      {{- if ne (include "patroni.tls" .) "none" }}
       parameters:
         ssl: 'on'
         ssl_cert_file: /etc/certificates/tls.crt
         ssl_key_file: /etc/certificates/tls.key
-    {{- end }}
+      {{- end }}
   {{- if .Values.pgbouncer.enabled }}
   {{- include "patroni.pgbouncerSettings" . | nindent 2 }}
+  {{- else }}
+  1-pgbouncer.yml: '{}'
+  pooler.ini: ''
+  pgbouncer.ini: ''
   {{- end }}
   {{- if .Values.backups.enabled }}
   {{- include "patroni.backupSettings" . | nindent 2 }}
+  {{- else }}
+  1-backups.yml: '{}'
   {{- end }}
-  {{- with .Values.config }}
   2-values.yml: |
-    {{- toYaml . | nindent 4 }}
-  {{- end }}
+    {{- toYaml (.Values.config | default dict) | nindent 4 }}
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
-  dcs.json: {{ include "patroni.appliedDcs" . | quote }}
+  dcs.json: {{ include "patroni.jobDcs" . | quote }}

@@ -8,6 +8,8 @@
 {{- if and $existing.store (ne ($existing.store | default "") (include "patroni.store" .)) }}
 {{- fail "cannot change `store` for a running cluster, because its members would no longer see each other. Remove `store` from the values to keep the current setting" }}
 {{- end }}
+{{- $labels := include "patroni.roleLabels" . | fromJson }}
+{{- if lt (int .Values.replicas) (int $existing.replicas) }}{{- include "patroni.requireRemainingMember" . }}{{- end }}
 {{- $hasSidecar := and .Values.pgbouncer.enabled (eq .Values.pgbouncer.mode "sidecar") }}
 {{- $wal := .Values.storage.wal }}
 {{- if and $wal.enabled (not .Values.storage.persistent) }}
@@ -78,8 +80,7 @@ spec:
           [ -d /usr/lib/postgresql/{{ . }} ] || [ -e /home/postgres/pgdata/pgroot/data/PG_VERSION ] ||
             { echo "postgresVersion is {{ . }}, but the image has only these versions:" `ls /usr/lib/postgresql`; exit 1; }
           {{- end }}
-          mkdir -p /home/postgres/pgdata/pgroot
-          [ ! -d /home/postgres/pgdata/pgroot/data ] || chmod 0700 /home/postgres/pgdata/pgroot/data
+          {{- include "patroni.prepareDataDirectory" . | nindent 10 }}
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext: {{- include "patroni.containerSecurity" . | nindent 10 }}
         {{- /* An init container runs before the others, so the same resources add nothing to those of the pod. */}}
@@ -135,11 +136,11 @@ spec:
               fieldPath: status.podIP
         {{- include "patroni.storeVariables" . | nindent 8 }}
         - name: PATRONI_KUBERNETES_LEADER_LABEL_VALUE
-          value: {{ .Values.leaderLabelValue | quote }}
+          value: {{ $labels.leader | quote }}
         - name: PATRONI_KUBERNETES_STANDBY_LEADER_LABEL_VALUE
-          value: {{ .Values.standbyLeaderLabelValue | quote }}
+          value: {{ $labels.standbyLeader | quote }}
         - name: PATRONI_KUBERNETES_FOLLOWER_LABEL_VALUE
-          value: {{ .Values.followerLabelValue | quote }}
+          value: {{ $labels.follower | quote }}
         - name: PATRONI_SUPERUSER_USERNAME
           value: {{ .Values.superuser | quote }}
         - name: PATRONI_SUPERUSER_PASSWORD
@@ -273,3 +274,18 @@ spec:
           storage: {{ $wal.size | quote }}
   {{- end }}
   {{- end }}
+
+{{- /* The members that leave can wait for a successor only during their grace period. */}}
+{{- define "patroni.requireRemainingMember" -}}
+{{- $isReady := dict -}}
+{{- range $pod := include "patroni.existing.memberPods" . | fromJsonArray -}}
+{{- range dig "status" "conditions" list $pod -}}
+{{- if and (eq .type "Ready") (eq .status "True") -}}
+{{- $_ := set $isReady (lt (regexFind "[0-9]+$" $pod.metadata.name | int) (int $.Values.replicas) | ternary "staying" "leaving") true -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- if and $isReady.leaving (not $isReady.staying) (gt (int .Values.replicas) 0) -}}
+{{- printf "cannot scale down to %d, because none of the pods that would remain is ready, and the cluster would have no leader. HINT: Wait until the pod %s-0 is ready." (int .Values.replicas) (include "patroni.scope" .) | fail -}}
+{{- end -}}
+{{- end -}}

@@ -2,7 +2,7 @@
 
 extension Array where Element: Hashable {
     /// The elements without duplicates. The first occurrence of each is kept.
-    var unique: [Element] {
+    package var unique: [Element] {
         var seen: Set<Element> = []
         return filter { seen.insert($0).inserted }
     }

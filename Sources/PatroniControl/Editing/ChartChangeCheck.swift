@@ -1,0 +1,50 @@
+// Refuses PostgreSQL parameters from the Helm chart that would do harm, because nobody confirms the changes of its Job.
+
+import PatroniConfiguration
+import PatroniPlatform
+import PatroniPostgres
+import PatroniSupport
+import SystemPackage
+
+struct ChartChangeCheck {
+    /// The Job runs the members' image, which has one directory for each PostgreSQL version here.
+    var installationRoot: FilePath = "/usr/lib/postgresql"
+
+    /// Throws for an invalid value or a missing library that `old` does not have.
+    func requireUsable(_ new: JSONObject, replacing old: JSONObject) throws(ControlError) {
+        let known = Set(problems(in: old))
+        let problems = problems(in: new).filter { !known.contains($0) }
+        if problems.isEmpty { return }
+        throw .failed(
+            """
+            the configuration was not changed: \(problems.joined(separator: "; "))
+            HINT: Correct the chart's values, or roll the release back. If the value is right, first set it with \
+            "patronictl edit-config".
+            """)
+    }
+
+    private func problems(in values: JSONObject) -> [String] {
+        let parameters = values.postgresParameters
+        let hasOwnLibraryPath = parameters.contains { $0.name.lowercased() == "dynamic_library_path" }
+        return parameters.flatMap { _, name, value -> [String] in
+            guard name.lowercased().hasSuffix("_preload_libraries"), !hasOwnLibraryPath, let list = value.string else {
+                return ParameterRules.warning(about: name, value: value).map { [$0] } ?? []
+            }
+            return missingLibraries(in: list).map { "the image has no library \"\($0)\" for \(name)" }
+        }
+    }
+
+    /// A library with a path can be on a volume that only the members have.
+    private func missingLibraries(in list: String) -> [String] {
+        guard let versions = try? FileReading.entryNames(in: installationRoot), !versions.isEmpty else { return [] }
+        let names = list.split(separator: ",").map { $0.trimmed.filter { $0 != "\"" } }
+        return names.filter { name in
+            !name.isEmpty && !name.contains("/")
+                && !versions.contains { version in
+                    [name, name + ".so"].contains {
+                        FileReading.exists(installationRoot.appending("\(version)/lib/\($0)"))
+                    }
+                }
+        }
+    }
+}

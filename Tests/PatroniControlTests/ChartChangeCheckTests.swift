@@ -1,0 +1,32 @@
+// The parameters that the Helm chart's Job refuses.
+
+import PatroniConfiguration
+import PatroniPlatform
+import PatroniSupport
+import SystemPackage
+import Testing
+
+@testable import PatroniControl
+
+@Suite struct ChartChangeCheckTests {
+    @Test(
+        arguments: [
+            (["shared_preload_libraries": "installed, \"installed.so\", /volume/other"], true),
+            (["shared_preload_libraries": ""], true),
+            (["shared_preload_libraries": "installed,misspelt"], false),
+            (["session_preload_libraries": "misspelt"], false),
+            (["shared_preload_libraries": "elsewhere", "dynamic_library_path": "/volume"], true),
+            (["work_mem": "4GB"], true),
+            (["work_mem": "4G"], false),
+        ] as [(JSON, Bool)])
+    func `only a new problem is refused`(parameters: JSON, isAccepted: Bool) throws {
+        let root = FilePath("/tmp/patroni-image-\(SystemClock().now.nanoseconds)")
+        defer { try? FileTree.remove(root) }
+        try FileTree.create(root.appending("17/lib"))
+        try AtomicFile.write(root.appending("17/lib/installed.so"), "")
+        let check = ChartChangeCheck(installationRoot: root)
+        let values: JSONObject = ["postgresql": ["parameters": parameters]]
+        #expect(((try? check.requireUsable(values, replacing: [:])) != nil) == isAccepted)
+        try check.requireUsable(values.patched(with: ["ttl": 40]), replacing: values)
+    }
+}

@@ -1,0 +1,28 @@
+{{- include "patroni.complete" . -}}
+{{- if (include "patroni.roleLabels" . | fromJson).isDeferred }}
+{{- $scope := include "patroni.scope" . }}
+# Changes the Services' selectors as soon as every member takes its role label from them (see _labels.tpl).
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: '{{ $scope }}-labels-{{ .Release.Revision }}'
+  labels: {{- include "patroni.labels" . | nindent 4 }}
+spec:
+  backoffLimit: 10
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: patroni-labels
+    spec:
+      restartPolicy: OnFailure
+      serviceAccountName: {{ include "patroni.serviceAccount" . | quote }}
+      {{- include "patroni.auxiliaryPod" . | trim | nindent 6 }}
+      containers:
+      - name: switch
+        image: {{ printf "%s:%s" .Values.image.repository .Values.image.tag | quote }}
+        imagePullPolicy: {{ .Values.image.pullPolicy | quote }}
+        command: {{ list "switch-labels" $scope .Values.leaderLabelValue .Values.followerLabelValue | toJson }}
+        terminationMessagePolicy: FallbackToLogsOnError
+        securityContext: {{- include "patroni.containerSecurity" . | nindent 10 }}
+        resources: {{- toYaml .Values.jobs.resources | nindent 10 }}
+{{- end }}
