@@ -97,6 +97,8 @@ class Container:
         for target, source in (shared | self._mounts | {str(programs): programs}).items():
             steps += [['mkdir', '-p', f'{root}{target}'], ['mount', '--rbind', source, f'{root}{target}']]
         steps += [['ln', '-sf', *programs.iterdir(), root / 'usr/local/bin'],
+                  # The image has an NSS module that reads this entry from the entrypoint's file.
+                  ['sed', '-i', f'$a postgres:x:{self.user}:{self.group}::/home/postgres:/bin/sh', root / 'etc/passwd'],
                   ['chroot', root, 'setpriv', f'--reuid={self.user}', f'--regid={self.group}', '--clear-groups',
                    'env', '-i', *(f'{name}={value}' for name, value in self.variables.items()), *(command or self.command)],
                   # The shell must remain as PID 1, because a change of the user cancels --kill-child.
