@@ -92,8 +92,9 @@ let package = Package(
         module(
             "PatroniProvisioning",
             [
-                "PatroniMembers", "PatroniDCS", "PatroniPostgres", "PatroniBackup", "PatroniAssessment", argumentParser,
-                logging,
+                "PatroniMembers", "PatroniDCS", "PatroniPostgres", "PatroniBackup", "PatroniAssessment",
+                "PatroniPooler",
+                argumentParser, logging,
             ]),
         module(
             "PatroniAgent",
@@ -105,8 +106,10 @@ let package = Package(
             "PatroniBackup",
             ["PatroniPostgres", "PatroniMembers", "PatroniMajorUpgrade", "PatroniWALRecovery", logging, systemPackage]),
         module(
-            "PatroniAPI", ["PatroniHTTP", "PatroniPorts", "PatroniAssessment", "PatroniConfiguration", logging],
+            "PatroniAPI",
+            ["PatroniHTTP", "PatroniPorts", "PatroniAssessment", "PatroniConfiguration", "PatroniPooler", logging],
             [.embedInCode("Dashboard/dashboard.html")]),
+        module("PatroniPooler", ["PatroniHTTP", "PatroniPostgres", logging] + http),
         module("PatroniMembers", ["PatroniHTTP", "PatroniPorts", "PatroniConfiguration", logging]),
         module("PatroniDCS", ["PatroniHTTP", "PatroniDCSCore", "PatroniConfiguration", "CSQLite", logging]),
         simulatedModule(
@@ -159,6 +162,7 @@ let package = Package(
         tests("PatroniAPITests", ["PatroniAPI", "PatroniMembers"]),
         tests("PatroniAgentTests", ["PatroniAgent", "PatroniSimulation", logging]),
         tests("PatroniControlTests", ["PatroniControl"]),
+        tests("PatroniPoolerTests", ["PatroniPooler"]),
         tests("PatroniHelpersTests", ["PatroniHelpers"]),
         tests("PatroniProvisioningTests", ["PatroniProvisioning"]),
         tests(

@@ -33,6 +33,17 @@ extension APIHandler {
         return .page(status, "application/json", rendered.body(.status, at: now))
     }
 
+    /// Responds as to `GET /leader` as soon as the member no longer matches the parameter `leader`, or after a second. It
+    /// responds immediately during a promotion, whose end PostgreSQL reports before the HA loop does.
+    func waitForLeaderChange(_ request: ServerRequest) async -> ServerResponse {
+        let wasLeader = request.queryValue("leader") == "true"
+        await publishedStatus.wait(by: time.now + .seconds(1), time: time) { snapshot in
+            let isLeader = snapshot.isLeader(at: time.now)
+            return wasLeader ? !isLeader || snapshot.state != .running : isLeader
+        }
+        return healthCheck(request, await renderedStatus(for: request))
+    }
+
     func statusPage(_ request: ServerRequest, _ rendered: RenderedStatus) -> ServerResponse {
         .page(200, "application/json", rendered.body(.status, at: time.now))
     }
@@ -50,10 +61,12 @@ extension APIHandler {
         let backup = Metrics.text(await backups?.report(), of: rendered.snapshot)
         let virtualIP = Metrics.text(
             await VirtualIPReport.read(rendered.snapshot.virtualIP, time: time), of: rendered.snapshot)
+        let pooler = Metrics.text(await checks.poolerHealth(.periodic), of: rendered.snapshot)
         let findings = await Metrics.text(problems: problems ?? [], health: health, of: rendered.snapshot)
         return .page(
             200, "text/plain",
-            rendered.body(.metrics, at: time.now, writes: report) + maintenance + (backup + virtualIP + findings).utf8)
+            rendered.body(.metrics, at: time.now, writes: report) + maintenance
+                + (backup + virtualIP + pooler + findings).utf8)
     }
 
     func whyPage(_ request: ServerRequest) async -> ServerResponse {

@@ -68,6 +68,8 @@ struct Route: Sendable {
 
         // The following routes do not exist in Patroni.
         Route("GET", "why", .anybody, .asynchronous(APIHandler.whyPage)),
+        // Patroni and earlier releases take this path for `/leader`.
+        Route("GET", "leader-change", .anybody, .asynchronous(APIHandler.waitForLeaderChange)),
         Route("GET", "problems", .anybody, .asynchronous(APIHandler.problemsPage)),
         // This route is protected because it returns logs and the local configuration.
         Route("GET", "report", .authorizedClients, .asynchronous(APIHandler.reportPage)),

@@ -254,6 +254,8 @@ package struct PostgresSettings: Sendable, Equatable {
     package var replicaMethodSections: [String: JSON] = [:]
     package var prePromoteCommand: String?
     package var beforeStopCommand: String?
+    /// See ``PoolerSettings/file(configured:scope:name:)``.
+    package var poolerFile: FilePath?
     /// The Citus settings, which affect some PostgreSQL parameters.
     package var citus: CitusSettings?
     package var lostWAL = LostWALSettings()

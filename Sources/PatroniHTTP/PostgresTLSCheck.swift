@@ -39,6 +39,12 @@ package struct PostgresTLSCheck {
             .serverCertificate, on: name, message: "The \(finding).", advice: "Renew it, and reload PostgreSQL.")
     }
 
+    /// Returns why a server could not load the certificate and the key, or nil. This call blocks.
+    package func unusableReason() -> String? {
+        do throws(TLSFileError) { _ = try loadChainAndKey() } catch { return error.explanation }
+        return nil
+    }
+
     /// Citus creates a self-signed certificate that expires immediately. No client can verify it, so none depends on its dates.
     private static func isGeneratedByCitus(_ certificate: NIOSSLCertificate) -> Bool {
         (try? certificate.toDERBytes())?.contains("citus-auto-ssl".utf8) == true

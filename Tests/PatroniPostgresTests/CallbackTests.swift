@@ -18,7 +18,7 @@ import Testing
             dataDirectory: "/nowhere", passfile: "/nowhere")
         settings.callbacks = commands
         settings.prePromoteCommand = prePromote
-        return ScriptRunner(scope: "batman", settings, time: SystemClock(), logger: testLogger)
+        return ScriptRunner(scope: "batman", name: "a", settings, time: SystemClock(), logger: testLogger)
     }
 
     private func withDirectory(_ body: (String) async throws -> Void) async throws {

@@ -85,7 +85,7 @@ if systemctl is-active --quiet patroni; then
     done
     systemctl start --no-block patroni || echo 'WARNING: could not start the new agent. HINT: Run "systemctl start patroni".' >&2
 fi
-systemctl try-restart patroni-care patroni-door || :
+systemctl try-restart patroni-care patroni-door patroni-pooler || :
 # The check repeats the running command, because a drop-in file can have changed its configuration path.
 vip=$(systemctl show --property=MainPID patroni-vip | cut -d = -f 2)
 if [ "${vip:-0}" != 0 ] && ! xargs -0 -a "/proc/$vip/cmdline" sh -c '"$@" --check-start' sh; then
@@ -96,7 +96,7 @@ fi
 
 %preun
 if [ "$1" = 0 ] && [ -d /run/systemd/system ]; then
-    systemctl stop patroni patroni-care patroni-door patroni-vip patroni-etcd || :
+    systemctl stop patroni patroni-care patroni-door patroni-vip patroni-pooler patroni-etcd || :
 fi
 
 %postun

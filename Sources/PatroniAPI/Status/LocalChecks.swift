@@ -1,9 +1,11 @@
 // The results of this member's checks and write probes, which all readers share.
 
 import PatroniClusterModel
+import PatroniConfiguration
 import PatroniDiagnostics
 import PatroniHTTP
 import PatroniPlatform
+import PatroniPooler
 import PatroniPorts
 import PatroniSupport
 
@@ -23,6 +25,7 @@ struct LocalChecks {
     private let certificates: ProbeResultCache<ServerTLSFiles, ClusterProblem?>
     private let dcsSpace: ProbeResultCache<MemberName, ClusterProblem?>
     private let checkDCSSpace: DCSSpaceCheck
+    private let pooler: ProbeResultCache<MemberName, PoolerClient.Health?>
 
     init(
         _ status: StatusHolder, _ backend: any APIBackend, time: any TimeSource,
@@ -30,12 +33,15 @@ struct LocalChecks {
     ) {
         (dcsSpace, self.checkDCSSpace) = (ProbeResultCache(time: time), checkDCSSpace)
         (self.status, self.backend, self.time) = (status, backend, time)
+        pooler = ProbeResultCache(time: time)
         (writes, certificates) = (ProbeResultCache(time: time), ProbeResultCache(time: time))
     }
 
     func health(_ freshness: Freshness) async -> MemberHealth {
         async let dcsProblem = dcsSpaceProblem(freshness)
+        async let pooler = poolerHealth(freshness)
         var health = await backend.checkHealth(freshness)
+        health.problems += await pooler?.problems ?? []
         if let problem = await dcsProblem { health.problems.append(problem) }
         guard let files = health.tlsFiles else { return health }
         let name = status.current.name
@@ -48,6 +54,20 @@ struct LocalChecks {
         }
         if let problem = result ?? timeout { health.problems.append(problem) }
         return health
+    }
+
+    /// Returns nil if the member has no PgBouncer to monitor.
+    func poolerHealth(_ freshness: Freshness) async -> PoolerClient.Health? {
+        let snapshot = status.current
+        return await pooler.result(of: snapshot.name, within: .milliseconds(500), lifetime: freshness.lifetime) {
+            let settings = await offPool {
+                PoolerSettings.file(configured: snapshot.poolerFile, scope: snapshot.scope, name: snapshot.name.text)
+                    .flatMap { try? PoolerSettings(contentsOf: $0) }
+            }
+            guard let settings else { return nil }
+            return await PoolerClient(settings, time: time)
+                .health(seenBy: snapshot.name, isLeader: snapshot.isLeader(at: time.now))
+        } ?? nil
     }
 
     /// All members share the DCS, so only the leader checks it.

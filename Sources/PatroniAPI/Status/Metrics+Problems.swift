@@ -1,11 +1,21 @@
-// The metrics for the list of problems, for disk space and for the source of a standby cluster.
+// The metrics for the list of problems, for PgBouncer, for disk space and for the source of a standby cluster.
 
 import PatroniClusterModel
 import PatroniDiagnostics
+import PatroniPooler
 import PatroniPorts
 import PatroniSupport
 
 extension Metrics {
+    static func text(_ pooler: PoolerClient.Health?, of snapshot: StatusSnapshot) -> String {
+        guard let pooler else { return "" }
+        var page = Page(snapshot)
+        page.gauge(
+            "patroni_pooler_up", "Value is 1 if PgBouncer and its controller serve clients, 0 otherwise.",
+            pooler.isServing)
+        return page.text
+    }
+
     static func text(problems: [ClusterProblem], health: MemberHealth, of snapshot: StatusSnapshot) -> String {
         var page = Page(snapshot)
         var seen: Set<[String]> = []

@@ -261,6 +261,14 @@ extension Assessment {
                 ? "The cluster has no replicas, so failover is not possible." : failoverCandidatesText
             return Headline(.good, healthySummary, "\(reassurance) \(failover)", details: delayedReplicaNotes)
         }
+        let poolers = problems.filter { $0.code == .pooler }
+        let down = poolers.filter { $0.subject == ClusterProblem.poolerDownSubject }.compactMap(\.member)
+        if poolers.contains(where: { $0.subject == ClusterProblem.noPoolerSubject })
+            || !down.isEmpty && members.allSatisfy({ $0.isUnreachable || down.contains($0.name) })
+        {
+            return Headline(
+                .bad, "Clients cannot connect through PgBouncer.", "Direct connections to the primary work.")
+        }
         let replicas = replicaProblems
         guard first == replicas.first else {
             let level: Headline.Level = first.severity == .info ? .good : .warning

@@ -68,6 +68,7 @@ extension PostgresSettings {
         if !methods.isEmpty { (replicaCreationMethods, hasExplicitReplicaCreationMethods) = (methods, true) }
         prePromoteCommand = reader.nonEmptyText("postgresql.pre_promote")
         beforeStopCommand = reader.nonEmptyText("postgresql.before_stop")
+        poolerFile = reader.path("postgresql.pooler_config")
         lostWAL.maximumTotalSize = reader.integer("postgresql.lost_wal.size") ?? lostWAL.maximumTotalSize
         lostWAL.retentionDays = reader.integer("postgresql.lost_wal.days") ?? lostWAL.retentionDays
     }

@@ -166,6 +166,12 @@ extension Schema {
                 parameter. If set to 0, the agent sets no limit.
                 """),
         Setting(
+            "postgresql.pooler_config", .text,
+            help: """
+                The pooler.ini of the PgBouncer that the agent pauses before a stop, and monitors. Defaults to \
+                /etc/pooler.ini if that file names this member.
+                """),
+        Setting(
             "postgresql.use_pg_rewind", .boolean, default: false, in: .localOrDynamic,
             help: "Runs pg_rewind on a member whose timeline has diverged, such as a former primary."),
         Setting(

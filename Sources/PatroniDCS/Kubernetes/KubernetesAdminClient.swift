@@ -9,6 +9,8 @@ import PatroniSupport
 
 /// An API client that uses the administrator's permissions.
 package actor KubernetesAdminClient {
+    private static let fieldManager = "migrate-labels"
+
     private let gateway: KubernetesGateway
     private let settings: KubernetesSettings
     private let names: KubernetesNames
@@ -61,6 +63,12 @@ package actor KubernetesAdminClient {
         let selector: JSON = .object(
             JSONObject([(change.removedLabel, .null), (change.addedLabel, .string(change.addedLabelValue))]))
         call.body = ["spec": ["selector": selector]]
+        call.query.add("fieldManager", Self.fieldManager)
+        let metadata = try await gateway.call(call, by: time.now + .seconds(10)).json["metadata"]
+        // Otherwise Helm's server-side apply of another value would conflict with this command as the selector's owner.
+        let others = (metadata?["managedFields"]?.array ?? []).filter { $0["manager"]?.string != Self.fieldManager }
+        guard !others.isEmpty, let version = metadata?["resourceVersion"] else { return }
+        call.body = ["metadata": ["resourceVersion": version, "managedFields": .array(others)]]
         _ = try await gateway.call(call, by: time.now + .seconds(10))
     }
 

@@ -20,6 +20,10 @@ package struct ClusterProblem: Sendable, Hashable {
 
     /// The subject of a rejected login of the replication user.
     package static let replicationLoginSubject = "replication"
+    /// The subject if the PgBouncer on the member's node serves no clients.
+    package static let poolerDownSubject = "down"
+    /// The subject if none of the PgBouncers on other hosts serves clients.
+    package static let noPoolerSubject = "none"
 
     package init(
         _ code: ProblemCode, on member: MemberName? = nil, about subject: String? = nil, shortLabel: String? = nil,

@@ -59,6 +59,7 @@ package enum ProblemCode: String, Sendable, CaseIterable {
     case dcsFilling = "dcs-filling"
     case etcd
     case virtualIP = "virtual-ip"
+    case pooler
     case other
 
     case clientsRejected = "clients-rejected"
@@ -155,6 +156,8 @@ extension ProblemCode {
         case .dcsFilling: Entry(.warning, "An external etcd is approaching its quota.", "dcs.md#etcd")
         case .etcd: Entry(.warning, "The cluster's etcd or its maintenance has a problem.", "etcd.md")
         case .virtualIP: Entry(.warning, "The virtual IP might not follow the leader.", "virtual-ip.md#troubleshooting")
+        case .pooler:
+            Entry(.warning, "A PgBouncer is down, or might not follow the leader.", "pgbouncer.md#troubleshooting")
         case .other: Entry(.warning, "An agent reports something else, which is quoted.", "troubleshooting.md#symptoms")
         case .clientsRejected: Entry(.info, "Some clients cannot log in or write.", "problems.md#checks")
         case .statementsFail: Entry(.info, "Reserved. Only older releases report it.", "problems.md#checks")

@@ -144,7 +144,7 @@ final class StatusBoard {
         snapshot.lastCancelledSwitchover = cancelledSwitchover
         snapshot.lastClusterWithLeader = cluster.lastWithLeader
         snapshot.site = config.local.site
-        snapshot.virtualIP = config.local.virtualIP
+        (snapshot.virtualIP, snapshot.poolerFile) = (config.local.virtualIP, config.local.postgres.poolerFile)
         let backlog = host.logBacklog
         (snapshot.logQueueSize, snapshot.logRecordsLost) = (backlog.queuedLineCount, backlog.droppedLineCount)
         return snapshot

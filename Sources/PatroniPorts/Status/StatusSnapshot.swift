@@ -4,8 +4,10 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniDiagnostics
 import PatroniHA
+import PatroniPlatform
 import PatroniSupport
 import Synchronization
+import SystemPackage
 
 /// The state of this member as the REST API reports it. The agent publishes a snapshot after every observation and
 /// every HA cycle. The snapshot includes when the next cycle is due, so that health checks fail automatically if the HA
@@ -85,6 +87,8 @@ package struct StatusSnapshot: Sendable, Hashable {
     /// The last cluster state that had a leader, regardless of its age.
     package var lastClusterWithLeader: Cluster?
     package var virtualIP: VirtualIPSettings?
+    /// `postgresql.pooler_config`.
+    package var poolerFile: FilePath?
     /// Whether `/sync` lists this member for data that has been replaced since.
     package var isUnconfirmedClone = false
     /// See ``PeerResponse/isRecoveringAsLeader``.
@@ -172,6 +176,7 @@ package final class StatusHolder: Sendable {
     private struct VersionedSnapshot {
         var snapshot: StatusSnapshot
         var generation = 0
+        var nextPublication: PendingValue<Void>?
     }
 
     private let state: Mutex<VersionedSnapshot>
@@ -201,11 +206,26 @@ package final class StatusHolder: Sendable {
     }
 
     package func publish(_ snapshot: StatusSnapshot) {
-        state.withLock { state in
+        let waiters = state.withLock { state in
             state.snapshot = snapshot
             state.generation += 1
+            return state.nextPublication.take()
         }
         onPublish(snapshot)
+        waiters?.resolve(())
+    }
+
+    /// Returns when a snapshot satisfies `condition`, or at the deadline.
+    package func wait(by deadline: Moment, time: any TimeSource, until condition: (StatusSnapshot) -> Bool) async {
+        while true {
+            let (snapshot, next) = state.withLock { state in
+                let next = state.nextPublication ?? PendingValue()
+                state.nextPublication = next
+                return (state.snapshot, next)
+            }
+            if condition(snapshot) { return }
+            guard await next.value(by: deadline, time: time) != nil else { return }
+        }
     }
 
     /// Records that an HA cycle has started, so that the loop counts as running even while this cycle waits for the

@@ -7,10 +7,12 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 
 /// Runs a member's callbacks and hooks with the current configuration.
 actor ScriptRunner: RoleCallbacks {
     private let scope: String
+    private let name: MemberName
     private let binaries: PostgresBinaries
     private let time: any TimeSource
     private let logger: Logger
@@ -20,8 +22,8 @@ actor ScriptRunner: RoleCallbacks {
     /// terminated by them (HA-306, HA-406).
     private var reloadCallbackTask: Task<Void, Never>?
 
-    init(scope: String, _ settings: PostgresSettings, time: any TimeSource, logger: Logger) {
-        self.scope = scope
+    init(scope: String, name: MemberName, _ settings: PostgresSettings, time: any TimeSource, logger: Logger) {
+        (self.scope, self.name) = (scope, name)
         self.settings = settings
         self.time = time
         self.logger = logger
@@ -84,10 +86,21 @@ actor ScriptRunner: RoleCallbacks {
     /// Runs the `before_stop` script and ignores its result (HA-310). A hung script must not keep a primary running, so
     /// it gets half of the remaining time and at most one minute.
     func runBeforeStop(stopDeadline: Moment?) async {
-        guard let command = settings.beforeStopCommand, let words = ParsedCommand(command) else { return }
         let limit = time.now + .seconds(60)
-        let half = stopDeadline.map { time.now + ($0 - time.now) / 2 } ?? limit
+        let deadline = min(stopDeadline.map { time.now + ($0 - time.now) / 2 } ?? limit, limit)
+        let command = settings.beforeStopCommand
+        if let words = command.flatMap({ ParsedCommand($0) }) {
+            _ = try? await binaries.run(words.executable, words.arguments, output: .inherited, by: deadline)
+        }
+        // A setup from an earlier release pauses PgBouncer in the hook.
+        guard command?.contains("pooler stops") != true, time.now < deadline else { return }
+        let file = await offPool(by: min(deadline, time.now + .seconds(1))) {
+            [configured = settings.poolerFile, scope, name] in
+            PoolerSettings.file(configured: configured, scope: scope, name: name.text)
+        }
+        guard let file = file ?? nil else { return }
+        // A separate process keeps any failure of the pooler's code away from the agent.
         _ = try? await binaries.run(
-            words.executable, words.arguments, output: .inherited, by: min(half, limit))
+            "/proc/self/exe", ["pooler", "stops", file.string], output: .inherited, by: deadline)
     }
 }

@@ -41,7 +41,7 @@ package struct BaseComponents {
         (cycleTriggerStream, cycleTrigger) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
         rebuildProgress = RebuildTracker(time: time) { [cycleTrigger] in cycleTrigger.yield() }
         scripts = ScriptRunner(
-            scope: configuration.scope, configuration.postgres, time: time,
+            scope: configuration.scope, name: configuration.name, configuration.postgres, time: time,
             logger: Logger(label: "\(logger.label).callback_executor"))
         instance = LocalInstance(configuration, cluster: cluster, binaries: binaries, time: time)
         tracker = PostmasterTracker(instance: instance, fencer: fencer, changes: cycleTrigger, time: time, log: logger)

@@ -24,6 +24,13 @@ struct InitCommand: NodeCommand {
     @OptionGroup var virtualIP: VirtualIPOptions
     @OptionGroup var backup: BackupOptions
     @OptionGroup var dataSource: DataSourceOptions
+    @OptionGroup var certificate: ServerCertificateOptions
+    @OptionGroup var networks: AllowedNetworks
+
+    @Flag(
+        name: .customLong("pooler"),
+        help: "Run PgBouncer on port 6432 of this node and of every node that joins. It routes clients to the primary.")
+    var pooler = false
 
     @Flag(
         name: .customLong("adopt"),
@@ -95,6 +102,11 @@ struct InitCommand: NodeCommand {
         if dataSource.isSpecified, adopt || locale != nil {
             throw ValidationError("--restore-from and --standby-of cannot be used with --adopt or --locale")
         }
+        if adopt, certificate.isSpecified || networks.isSpecified {
+            throw ValidationError(
+                "--adopt keeps the server's certificate and pg_hba, and cannot be used with --server-cert or --allow-network"
+            )
+        }
         if adopt, locale != nil || options.dataDir != nil || options.binDir != nil {
             throw ValidationError("--adopt cannot be used with --locale, --data-dir or --bin-dir")
         }
@@ -118,6 +130,8 @@ struct InitCommand: NodeCommand {
                 try dataSource.requireSameAsFinishedRun(of: existing, on: host)
                 try backup.requireSameAsFirstRun(existing, on: host)
                 try virtualIP.requireSameAsFirstRun(of: existing, on: host)
+                try certificate.requireSameAsFirstRun(of: existing, on: host)
+                try networks.requireSameAsFirstRun(of: existing, on: host)
                 try resumeWithSameReplicationMode(existing, on: host)
                 setup = SetupProcedure(host: host, node: existing)
             } else {
@@ -128,6 +142,9 @@ struct InitCommand: NodeCommand {
                 setup = SetupProcedure(host: host, node: node)
             }
             let node = try await setup.run()
+            if pooler, !PoolerSetup.isConfigured(scope: node.scope, name: node.name) {
+                try await PoolerSetup(host: host).run(forUnit: Services.agent)
+            }
             try await NodeBackupSetup(host: host).takeFirstBackup()
             host.printLine("To add a node, run this command on it:\n")
             let entry = try await TokenCommand.issueTokenAndStartJoinService(
@@ -281,14 +298,13 @@ struct InitCommand: NodeCommand {
         )
         .firstMemberConfiguration(scope: cluster, database, passwords, dcs: dcs, locale: locale ?? "C.UTF-8")
         adoption?.apply(to: &plan.settings)
-        PostgresTLSPolicy(layout: host.layout).apply(to: &plan.settings, isAdopted: adopt)
-        try await virtualIP.apply(to: &plan.settings, on: host)
+        let accessLines = try await planClientAccess(&plan, of: node, on: host)
         try await preflight.check(node, &plan)
         let sourceLines = try await dataSource.apply(to: &plan, binDirectory: options.binDir, on: host)
         if let dcs { try await requireUnusedClusterName(inDCS: dcs, from: host) }
         let mode = try await replicationMode(on: host)
         plan.settings.set(mode.setting, at: ["bootstrap", "dcs", "synchronous_mode"])
-        var changes = sourceLines + ["use \(mode.rawValue) replication"]
+        var changes = sourceLines + accessLines + ["use \(mode.rawValue) replication"]
         changes += adopt ? [] : DiskLimits(volumeOf: database.dataDirectory)?.apply(to: &plan.settings) ?? []
         changes += try adoption?.settings.verifyPreserved(in: plan.settings) ?? []
         changes += try await NodeBackupSetup(host: host).plan(repository: backup.repository, scope: cluster, &plan)
@@ -301,6 +317,17 @@ struct InitCommand: NodeCommand {
         }
         (node.stage, node.dataSourceArguments) = (.settingUp(plan), dataSource.arguments)
         return (node, changes)
+    }
+
+    /// Returns the lines for the plan's description.
+    private func planClientAccess(_ plan: inout SetupPlan, of node: NodeRecord, on host: Host) async throws(NodeError)
+        -> [String]
+    {
+        plan.setsUpPooler = pooler
+        let lines = try await certificate.apply(to: &plan, on: host)
+        PostgresTLSPolicy(layout: host.layout).apply(to: &plan.settings, isAdopted: adopt)
+        try await virtualIP.apply(to: &plan.settings, on: host)
+        return lines + (try networks.apply(to: &plan.settings, nodeAddress: node.address))
     }
 
     /// Checks that the external DCS is reachable and has no cluster with this name.

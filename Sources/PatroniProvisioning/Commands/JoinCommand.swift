@@ -36,13 +36,14 @@ struct JoinCommand: NodeCommand {
     var witness = false
 
     @OptionGroup var options: NodeOptions
+    @OptionGroup var certificate: ServerCertificateOptions
 
     func validate() throws {
         if (token == nil) == (tokenFile == nil) {
             throw ValidationError("specify exactly one of --token and --token-file")
         }
-        if witness, options.port != nil || options.dataDir != nil || options.binDir != nil {
-            throw ValidationError("--witness cannot be used with --port, --data-dir or --bin-dir")
+        if witness, options.port != nil || options.dataDir != nil || options.binDir != nil || certificate.isSpecified {
+            throw ValidationError("--witness cannot be used with --port, --data-dir, --bin-dir or --server-cert")
         }
     }
 
@@ -73,6 +74,7 @@ struct JoinCommand: NodeCommand {
                 let isSame = existing.role == (witness ? .witness : .joinedDatabaseNode) && hash == token.caHash
                 try await NodeMembership(host: host, node: existing).requireNotRemoved()
                 try options.requireSameAsFirstRun(recordedIn: existing, isSameCommand: isSame)
+                try certificate.requireSameAsFirstRun(of: existing, on: host)
                 setup = SetupProcedure(host: host, node: existing)
             } else {
                 let client = JoinClient(endpoint: Endpoint(host: name, port: port), token: token, host: host)
@@ -103,6 +105,31 @@ struct JoinCommand: NodeCommand {
             WARNING: the cluster uses sites, but --site was not specified
             HINT: After the setup, add "site" to "\(host.layout.configurationFile)" and restart the agent.
             """)
+    }
+
+    private func planClientAccess(_ plan: inout SetupPlan, at address: String, from bundle: JoinBundle, on host: Host)
+        async throws(NodeError)
+    {
+        plan.setsUpPooler = bundle.hasPooler
+        try AllowedNetworks.requireReplication(from: address, under: bundle.peerConfiguration)
+        if certificate.isSpecified, plan.postgresSetting("authentication", "replication", "sslmode").hasPrefix("verify")
+        {
+            throw NodeError(
+                """
+                cannot use --server-cert: the members accept only certificates from the cluster's CA
+                HINT: Join without the option, and then follow "Changing an existing cluster" in client-tls.md.
+                """)
+        }
+        _ = try await certificate.apply(to: &plan, clusterAuthority: bundle.serverAuthority, on: host)
+        guard let virtualIP = try VirtualIPSettings.read(plan.settings) else { return }
+        do throws(NodeError) { try VirtualIPNetwork().requireUsable(virtualIP) } catch {
+            throw NodeError(
+                """
+                \(error)
+                HINT: Every database node inherits the cluster's virtual IP, and needs an address of its own in the \
+                same subnet. See "Requirements" in virtual-ip.md.
+                """)
+        }
     }
 
     private func planSetup(on host: Host, from bundle: JoinBundle) async throws(NodeError) -> NodeRecord {
@@ -147,16 +174,7 @@ struct JoinCommand: NodeCommand {
                 layout: host.layout, name: new.name, address: address, site: new.site
             )
             .joiningMemberConfiguration(bundle, database)
-            if let virtualIP = try VirtualIPSettings.read(plan.settings) {
-                do throws(NodeError) { try VirtualIPNetwork().requireUsable(virtualIP) } catch {
-                    throw NodeError(
-                        """
-                        \(error)
-                        HINT: Every database node inherits the cluster's virtual IP, and needs an address of its own \
-                        in the same subnet. See "Requirements" in virtual-ip.md.
-                        """)
-                }
-            }
+            try await planClientAccess(&plan, at: address, from: bundle, on: host)
         }
         try await preflight.check(new, &plan)
         if !witness { try await NodeBackupSetup(host: host).plan(joining: bundle, &plan) }

@@ -14,7 +14,7 @@ package struct NodeCommandLine: Sendable {
 
     enum Subcommand: String, Sendable, CaseIterable {
         case initialize = "init"
-        case join, leave, remove, token, rotate, unregister, etcd, care, door, vip
+        case join, leave, remove, token, rotate, unregister, etcd, care, door, vip, pooler
 
         var commandType: any NodeCommand.Type {
             switch self {
@@ -29,6 +29,7 @@ package struct NodeCommandLine: Sendable {
             case .care: MaintenanceServiceCommand.self
             case .door: JoinServiceCommand.self
             case .vip: VirtualIPCommand.self
+            case .pooler: PoolerCommand.self
             }
         }
     }
@@ -83,7 +84,7 @@ package struct NodeCommandLine: Sendable {
     /// Returns the full name of the command, such as `patroni etcd restore`.
     func errorPrefix(for command: any NodeCommand) -> String {
         let prefix = "patroni \(subcommand.rawValue)"
-        guard subcommand == .etcd, !(command is EtcdCommand), let name = type(of: command).configuration.commandName
+        guard type(of: command) != subcommand.commandType, let name = type(of: command).configuration.commandName
         else { return prefix }
         return "\(prefix) \(name)"
     }

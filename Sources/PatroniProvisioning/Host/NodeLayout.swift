@@ -18,6 +18,7 @@ struct NodeLayout: Sendable {
     struct Ports: Sendable {
         var restAPI = 8008
         var joinService = 8009
+        var pooler = 8010
         var etcdClients = 2379
         var etcdPeers = 2380
     }
@@ -31,6 +32,10 @@ struct NodeLayout: Sendable {
     var caCertificate: FilePath { certificateDirectory.appending("ca.crt") }
     /// The file with this member's certificate and private key. They share a file, so that one rename replaces both.
     var memberCertificateAndKeyFile: FilePath { certificateDirectory.appending("member.pem") }
+    /// The certificate of PostgreSQL, if it is not from the cluster's CA.
+    var serverCertificate: FilePath { certificateDirectory.appending("server.crt") }
+    var serverKey: FilePath { certificateDirectory.appending("server.key") }
+    var serverCACertificate: FilePath { certificateDirectory.appending("server-ca.crt") }
 
     // etcd can read the following files. They are in a separate directory, so that etcd cannot read the passwords in
     // the agent's files.

@@ -9,6 +9,8 @@ struct Services: Sendable {
     static let maintenance = "patroni-care.service"
     static let joinService = "patroni-door.service"
     static let virtualIP = "patroni-vip.service"
+    static let pooler = "patroni-pooler.service"
+    static let pgBouncer = "pgbouncer.service"
 
     let tools: ToolRunner
 

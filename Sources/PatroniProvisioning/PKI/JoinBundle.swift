@@ -20,6 +20,9 @@ struct JoinBundle: Sendable, Equatable {
     /// The members of the cluster's own etcd. The list is empty with an external DCS.
     var etcdMembers: [EtcdClusterStatus.Member] = []
     var backup: JoinBackupSettings?
+    /// The CA of the members' server certificates, if that is not the cluster's. Earlier releases reject it in `pemFiles`.
+    var serverAuthority: String?
+    var hasPooler = false
     var clientAddress: String
     /// Why a cluster operation prevents a join. The joining node itself waits for another membership change.
     var operationObstacle: String?
@@ -49,6 +52,8 @@ struct JoinBundle: Sendable, Equatable {
         pemFiles[SetupPlan.caKeyFileName] = try OwnedFile.read(host.layout.caKey)
         pemFiles[SiteTrust.otherCAFileName] = try? OwnedFile.read(SiteTrust(layout: host.layout).otherCA)
         peerConfiguration = member.settings
+        serverAuthority = try? OwnedFile.read(host.layout.serverCACertificate)
+        hasPooler = PoolerSetup.isConfigured(scope: node.scope, name: node.name)
         backup = try NodeBackupSetup.joinSettings(of: member, in: cluster, scope: node.scope)
         for (path, name) in MemberConfigurationBuilder.dcsCertificateFiles(in: peerConfiguration) where !node.runsEtcd {
             pemFiles[name] = try OwnedFile.read(FilePath(peerConfiguration.value(at: path[...])?.string ?? ""))
@@ -67,6 +72,7 @@ struct JoinBundle: Sendable, Equatable {
         postgresVersion = json["postgres_version"]?.int.map { Int($0) }
         backup = try? json["backup"]?.decoded(JoinBackupSettings.self)
         (memberNames, operationObstacle) = (json["names"].stringArray, json["operation"]?.string)
+        (serverAuthority, hasPooler) = (json["server_ca"]?.string, json["pooler"] == true)
         etcdMembers = (json["etcd"]?.array ?? []).map(EtcdClusterStatus.Member.init)
     }
 
@@ -90,6 +96,8 @@ struct JoinBundle: Sendable, Equatable {
             "names": JSON(strings: memberNames), "etcd": .array(etcdMembers.map(\.json)),
         ]
         if let backup { object["backup"] = try? JSON(encoding: backup) }
+        object["server_ca"] = serverAuthority.map(JSON.string)
+        if hasPooler { object["pooler"] = true }
         object["operation"] = operationObstacle.map(JSON.string)
         return .object(object)
     }

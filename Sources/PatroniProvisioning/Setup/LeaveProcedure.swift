@@ -100,6 +100,7 @@ struct LeaveProcedure {
         try await host.services.disableAndStop(Services.maintenance)
         try await host.services.disableAndStop(Services.joinService)
         try await host.services.disableAndStop(Services.agent)
+        if PoolerSetup.isConfigured(scope: node.scope, name: node.name) { try await PoolerSetup(host: host).disable() }
         try await removeVirtualIP()
         if !withoutContactingCluster, node.stage != .leaving, mightBeListedByOtherEtcdMembers {
             var admin = try EtcdAdmin(host, node)

@@ -30,6 +30,7 @@ struct SetupPlan: Sendable, Equatable {
     /// The values of `--restore-from`, `--standby-of` and their related options.
     var dataSourceArguments: [String] = []
     var restoreSource: RestoreSource?
+    var setsUpPooler = false
     var nextStep = Step.certificates
 
     init() {}
@@ -46,6 +47,7 @@ struct SetupPlan: Sendable, Equatable {
         stopsUnusedDebianEtcd = json["ends_idle_etcd"] == true
         dataSourceArguments = json["source_arguments"].stringArray
         restoreSource = RestoreSource(json["restore"])
+        setsUpPooler = json["pooler"] == true
     }
 
     var json: JSON {
@@ -57,6 +59,7 @@ struct SetupPlan: Sendable, Equatable {
             "ends_idle_etcd": .bool(stopsUnusedDebianEtcd),
             "superseded_files": JSON(stringDictionary: supersededConfigurationFiles),
             "source_arguments": JSON(strings: dataSourceArguments), "restore": restoreSource?.json ?? .null,
+            "pooler": .bool(setsUpPooler),
         ]
     }
 

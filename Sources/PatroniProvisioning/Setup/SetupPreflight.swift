@@ -15,6 +15,10 @@ struct SetupPreflight: Sendable {
     func check(_ node: NodeRecord, _ plan: inout SetupPlan) async throws(NodeError) {
         try await requireNoExistingMember()
         var ports = node.role == .witness ? [] : [layout.ports.restAPI, layout.ports.joinService]
+        if plan.setsUpPooler {
+            try await PoolerSetup(host: host).checkPrerequisites()
+            ports.append(layout.ports.pooler)
+        }
         if node.runsEtcd {
             // patroni-etcd.service requires this path and this user.
             try Self.requireBinaries(["/usr/bin/etcd", "etcdctl"], from: .etcd)

@@ -50,6 +50,7 @@ struct SetupProcedure {
         if let addresses = VirtualIPSettings.of(node, layout)?.addresses.map({ "\($0.address)" }) {
             lines.append("start patroni-vip.service, which assigns \(addresses.joinedAsList("and")) to the primary")
         }
+        if plan.setsUpPooler { lines.append("configure PgBouncer on port 6432, and start patroni-pooler.service") }
         lines.append("start the maintenance service, patroni-care.service")
         let site = node.site.map { ", site \($0)" } ?? ""
         return "Setup plan for node \"\(node.name)\" (\(node.address)\(site)) in cluster \"\(node.scope)\":\n"
@@ -78,6 +79,9 @@ struct SetupProcedure {
             try await host.services.enableAndStart(Services.agent)
             host.printLine(
                 "\(node.name) \(try await LocalMember(host).waitUntilWritableOrStreaming(report: host.printLine))")
+            if node.unfinishedSetupPlan?.setsUpPooler == true {
+                try await PoolerSetup(host: host).run(forUnit: Services.agent)
+            }
         }
         node.stage = .fullMember
         try node.write(layout)

@@ -1,4 +1,4 @@
-{{/* PgBouncer, in every member's pod or in a Deployment. examples/pgbouncer explains the design and the settings. */}}
+{{/* PgBouncer, in every member's pod or in a Deployment. docs/pgbouncer.md explains the design and the settings. */}}
 
 {{/* Files of the Secret SCOPE-settings. */}}
 {{- define "patroni.pgbouncerSettings" -}}
@@ -15,6 +15,8 @@
 {{- end -}}
 1-pgbouncer.yml: |
   postgresql:
+    pooler_config: /etc/patroni/pooler.ini
+    # Images for charts before 3.5.0 do not pause PgBouncer without this hook.
     before_stop: /usr/local/bin/pooler stops /etc/patroni/pooler.ini
 pooler.ini: |
   [pooler]

@@ -1,0 +1,149 @@
+// Gives PgBouncer the roles and the certificate of the PostgreSQL server on its node.
+
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniDiagnostics
+import PatroniHTTP
+import PatroniPlatform
+import PatroniPostgres
+import PatroniSupport
+import SystemPackage
+
+struct MirrorError: Error, CustomStringConvertible {
+    var description: String
+    var isServerDown = false
+}
+
+actor LocalServerMirror {
+    /// PgBouncer hides a client's address from pg_hba, and keeps clients logged in whose password has been rotated.
+    /// Superusers and replication roles are therefore left out.
+    private static let query = """
+        SELECT current_setting('data_directory') AS data, current_setting('ssl')::bool AS ssl,
+         current_setting('ssl_cert_file') AS certificate, current_setting('ssl_key_file') AS key,
+         (SELECT json_object_agg(rolname, rolpassword) FROM pg_authid
+          WHERE rolcanlogin AND NOT rolsuper AND NOT rolreplication AND rolpassword LIKE 'SCRAM-SHA-256$%'
+           AND coalesce(rolvaliduntil > now(), true) AND rolname !~ '[[:cntrl:]]') AS roles
+        """
+
+    private let settings: PoolerSettings
+    private let files: StateFiles
+    private let time: any TimeSource
+    private var connection: SQLConnection?
+    private var secrets: [String: String] = [:]
+    /// Nil until the server has been queried. The inner value is nil for a server without TLS.
+    private var serverFiles: ServerTLSFiles??
+    private var loadedCertificate: String?
+
+    init(_ settings: PoolerSettings, time: any TimeSource) {
+        (self.settings, files, self.time) = (settings, StateFiles(settings), time)
+    }
+
+    /// Returns nil if the file is unchanged, and otherwise the roles whose password has changed or expired.
+    func copyRoles() async throws(MirrorError) -> Set<String>? {
+        let row = try await queryServer()
+        let data = FilePath(row["data"] ?? "")
+        serverFiles = .some(
+            row.bool("ssl")
+                ? ServerTLSFiles(
+                    certificate: data.pushing(FilePath(row["certificate"] ?? "")).string,
+                    key: data.pushing(FilePath(row["key"] ?? "")).string, certificateAuthority: nil,
+                    hasPassphraseCommand: false) : nil)
+        let roles = (try? JSON.parse(row["roles"] ?? "{}"))?.object?.pairs ?? []
+        let current = Dictionary(roles.map { ($0.key, $0.value.string ?? "") }) { $1 }
+        let lines = current.sorted { $0.key < $1.key }.map { "\($0.key.doubleQuoted) \($0.value.doubleQuoted)\n" }
+        let hasChanged = try await update(files.roles, lines.joined())
+        defer { secrets = current }
+        return hasChanged ? Set(secrets.filter { current[$0.key] != $0.value }.keys) : nil
+    }
+
+    /// Returns whether PgBouncer must be reloaded. It also follows a rotation while the local server is down. Unusable
+    /// files never replace working ones.
+    func copyTLS() async throws(MirrorError) -> Bool {
+        // Both CAs are trusted, because the members change their certificates one at a time.
+        let authorities = await offPool { [settings] in
+            [settings.caFile, settings.serverCAFile].compactMap { $0 }.filter(FileReading.exists).map {
+                (path: $0, text: (try? FileReading.text($0)) ?? "")
+            }
+        }
+        if let invalid = authorities.first(where: { CertificateNames(pem: $0.text) == nil }) {
+            throw MirrorError(description: "\"\(invalid.path)\" is not a readable PEM certificate")
+        }
+        var hasChanged = false
+        if !authorities.isEmpty {
+            hasChanged = try await update(files.trustedCAs, authorities.map(\.text).joined(separator: "\n"))
+        }
+        guard let serverFiles else { return hasChanged }
+        guard let serverFiles else { return try await update(files.tls, "") || hasChanged }
+        let (problem, certificate) = await offPool {
+            (PostgresTLSCheck(serverFiles).unusableReason(), try? FileReading.text(FilePath(serverFiles.certificate)))
+        }
+        if let problem { throw MirrorError(description: problem) }
+        let isRenewed = exchange(&loadedCertificate, with: certificate).map { $0 != certificate } == true
+        return try await update(files.tls, tlsSettings(serverFiles, verifies: !authorities.isEmpty)) || hasChanged
+            || isRenewed
+    }
+
+    /// Without `ca` or `agent`, the file is from a release that offered no TLS in that case, so clients might not use it.
+    private func tlsSettings(_ server: ServerTLSFiles, verifies: Bool) -> String {
+        let isRequired = settings.caFile != nil || settings.agentConfiguration != nil
+        let trust = ["client", "server"].map { "\($0)_tls_ca_file = \(files.trustedCAs)\n" }.joined()
+        return """
+            client_tls_sslmode = \(isRequired ? "require" : "allow")
+            client_tls_cert_file = \(server.certificate)
+            client_tls_key_file = \(server.key)
+            server_tls_sslmode = \(verifies ? "verify-ca" : "prefer")
+            \(verifies ? trust : "")
+            """
+    }
+
+    private func queryServer() async throws(MirrorError) -> SQLRow {
+        let deadline = time.now + .seconds(5)
+        if await connection?.isOpen != true {
+            let login = try await login()
+            do throws(SQLError) { connection = try await SQLConnection.open(login, by: deadline, time: time) } catch {
+                // The port is checked too, so that a changed socket directory does not stop PgBouncer on all nodes.
+                var isDown = false
+                if case .cannotConnect(.noServerListening, _) = error {
+                    let server = Endpoint(host: settings.listenHost ?? "127.0.0.1", port: settings.postgresPort)
+                    isDown = await SocketStream.probe(server, within: .seconds(2)) != nil
+                }
+                throw MirrorError(description: "\(error)", isServerDown: isDown)
+            }
+        }
+        let row: SQLRow?
+        do throws(SQLError) { row = try await connection?.query(Self.query, by: deadline).first } catch {
+            throw MirrorError(description: "\(error)")
+        }
+        guard let row else { throw MirrorError(description: "the query returned no row") }
+        return row
+    }
+
+    /// The agent's configuration is read for each connection, because its passwords can be rotated.
+    private func login() async throws(MirrorError) -> ConnectionString {
+        var login: ConnectionString = [
+            "host": settings.localSocketDirectory ?? "", "port": String(settings.postgresPort), "user": "postgres",
+            "dbname": "postgres",
+        ]
+        do throws(ConfigurationError) {
+            let agent = try await offPool { [settings] () throws(ConfigurationError) in try settings.loadAgent() }
+            login = agent?.postgres.agentConnection ?? login
+        } catch { throw MirrorError(description: "\(error)") }
+        login["application_name"] = "pooler"
+        return login
+    }
+
+    private func update(_ file: FilePath, _ text: String) async throws(MirrorError) -> Bool {
+        do throws(FileError) {
+            return try await offPool { () throws(FileError) in try StateFiles.update(file, text) }
+        } catch { throw MirrorError(description: "\(error)") }
+    }
+}
+
+extension PoolerSettings {
+    /// This call blocks.
+    func loadAgent() throws(ConfigurationError) -> AgentConfiguration? {
+        guard let agentConfiguration else { return nil }
+        let loader = ConfigurationLoader(path: agentConfiguration, environment: ProcessEnvironment.read())
+        return try LayeredConfiguration(loader: loader, loaded: try loader.load(), at: .current).local
+    }
+}

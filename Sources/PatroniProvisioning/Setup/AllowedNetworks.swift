@@ -1,0 +1,82 @@
+// The option of `init` that restricts pg_hba to the operator's networks, and the check of a joining node against it.
+
+import ArgumentParser
+import PatroniPlatform
+import PatroniSupport
+
+struct AllowedNetworks: ParsableArguments {
+    @Option(
+        name: .customLong("allow-network"),
+        help: ArgumentHelp(
+            """
+            Accept PostgreSQL connections only from this network, such as 10.0.0.0/24. It must contain the database \
+            nodes. Repeat the option for several networks. (default: any address)
+            """, valueName: "network"))
+    var networks: [String] = []
+
+    var isSpecified: Bool { !networks.isEmpty }
+
+    /// Replaces the address `all` in the rules that admit clients. Returns the lines for the plan's description.
+    func apply(to settings: inout JSONObject, nodeAddress: String) throws(NodeError) -> [String] {
+        guard isSpecified else { return [] }
+        let parsed = try parse()
+        guard let address = IPAddress(nodeAddress), parsed.contains(where: { $0.contains(address) }) else {
+            throw NodeError(
+                """
+                --allow-network does not contain the address of this node, \(nodeAddress)
+                HINT: Add the network of the database nodes, because they connect to each other.
+                """)
+        }
+        let rules = (settings["postgresql"]?["pg_hba"]).stringArray.flatMap { rule -> [String] in
+            let words = rule.split(separator: " ")
+            guard words.count == 5, words[3] == "all", words[4] != "reject" else { return [rule] }
+            return (["samehost"] + parsed.map(Self.text)).map {
+                (words[..<3] + [$0[...], words[4]]).joined(separator: " ")
+            }
+        }
+        settings.set(JSON(strings: rules), at: ["postgresql", "pg_hba"])
+        return ["accept PostgreSQL connections only from this node and \(parsed.map(Self.text).joinedAsList("and"))"]
+    }
+
+    /// A repeated run cannot change the rules.
+    func requireSameAsFirstRun(of node: NodeRecord, on host: Host) throws(NodeError) {
+        let rules = (node.localSettings(host.layout)?["postgresql"]?["pg_hba"]).stringArray
+        if try parse().allSatisfy({ network in rules.contains { $0.contains(" \(Self.text(network)) ") } }) { return }
+        throw NodeError(
+            """
+            cannot use --allow-network: this node was set up with different networks
+            HINT: Run the command again without it. To change the rules, see "Restricting access with pg_hba" in install.md.
+            """)
+    }
+
+    /// Throws if the rules are certain to refuse a replication connection from `address`.
+    static func requireReplication(from address: String, under settings: JSONObject) throws(NodeError) {
+        let rules = (settings["postgresql"]?["pg_hba"]).stringArray.map { $0.split(whereSeparator: \.isWhitespace) }
+        let sources = rules.filter { $0.count >= 5 && $0[0].hasPrefix("host") && $0[1].contains("replication") }
+            .map { String($0[3]) }.filter { $0 != "samehost" }
+        let networks = sources.compactMap { $0.contains("/") ? IPNetwork($0) : nil }
+        guard !networks.isEmpty, networks.count == sources.count, let address = IPAddress(address),
+            settings["postgresql"]?["pg_hba_admits_members"] != true,
+            !networks.contains(where: { $0.contains(address) })
+        else { return }
+        throw NodeError(
+            """
+            the cluster accepts replication connections only from \(sources.unique.joinedAsList("and")), but the address \
+            of this node is \(address)
+            HINT: Select another address with --address, or add the network to postgresql.pg_hba on every node.
+            """)
+    }
+
+    private func parse() throws(NodeError) -> [IPNetwork] {
+        var parsed: [IPNetwork] = []
+        for text in networks.flatMap({ $0.split(separator: ",") }) {
+            guard let network = IPNetwork(String(text)) else {
+                throw NodeError("invalid value \"\(text)\" for --allow-network: expected a network such as 10.0.0.0/24")
+            }
+            parsed.append(network)
+        }
+        return parsed.unique
+    }
+
+    private static func text(_ network: IPNetwork) -> String { "\(network.address)/\(network.prefixLength)" }
+}

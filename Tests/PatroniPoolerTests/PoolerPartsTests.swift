@@ -1,0 +1,44 @@
+// The controller's settings, its list of faulty versions, and its detection of locked-out clients.
+
+import PatroniConfiguration
+import SystemPackage
+import Testing
+
+@testable import PatroniPooler
+
+@Suite struct PoolerPartsTests {
+    @Test(arguments: ["\n", "\r\n"]) func `the syntax of earlier releases is accepted`(newline: String) throws {
+        let lines = [
+            "\u{FEFF}; comment", "[other]", "port = 1", "[pooler]", "Port: 8010   ; comment", "members = a b", "   c",
+            "# d",
+            "ca =", "socket = /run/a;b",
+        ]
+        let settings = try PoolerSettings(lines.joined(separator: newline), source: "pooler.ini")
+        #expect(settings.port == 8010 && settings.memberHosts == ["a", "b", "c"] && settings.caFile == nil)
+        #expect(settings.consoleSocket == "/run/a;b")
+    }
+
+    @Test(arguments: ["", "[pooler]\nport = 80 10", "[pooler]\nlimit = -1", "[pooler]\nport"])
+    func `invalid settings are refused`(text: String) {
+        #expect(throws: ConfigurationError.self) { try PoolerSettings(text, source: "pooler.ini") }
+    }
+
+    @Test(arguments: [
+        ("PgBouncer 1.25.1\nlibevent 2.1.12", true), ("PgBouncer 1.25.10", false), ("PgBouncer 1.18.0", false),
+    ])
+    func `a faulty version is recognized`(version: String, isFaulty: Bool) {
+        #expect((PgBouncer.knownFault(ofVersion: version) != nil) == isFaulty)
+    }
+
+    @Test func `only a role that cannot log in again is locked out`() {
+        let waiting = [["user": "app", "cl_waiting": "1", "sv_active": "0", "maxwait": "3"]]
+        let busy = [["user": "app", "cl_waiting": "1", "sv_active": "1", "maxwait": "3"]]
+        func server(_ pid: String) -> [Console.Row] { [["user": "app", "state": "active", "remote_pid": pid]] }
+        var passwords = ChangedPasswords()
+        passwords.record(["app"])
+        #expect(passwords.update(pools: busy, servers: server("1")) == nil)
+        #expect(passwords.update(pools: waiting, servers: []) == 3)
+        #expect(passwords.update(pools: busy, servers: server("2")) == nil)
+        #expect(passwords.isEmpty)
+    }
+}
