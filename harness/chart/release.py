@@ -47,6 +47,8 @@ class Release:
         return found
 
     def helm(self, command: str, values: Object, *options: str) -> str:
+        if command == 'upgrade' and values.get('tls', {}).get('from', 'chart') == 'chart':
+            self._delete_issued_certificate()
         return self._namespace.run('helm', command, SCOPE, self._chart, '-n', self._namespace.name, '-f', '-', *options,
                                    text=json.dumps(values))
 
@@ -130,6 +132,12 @@ class Release:
 
     def _delete(self, path: str) -> None:
         self._namespace.request('DELETE', f'{path}?propagationPolicy=Background')
+
+    def _delete_issued_certificate(self) -> None:
+        """The chart refuses to take over a certificate from cert-manager, and its hint is to replace it."""
+        for secret in self._namespace.get(f'secrets?fieldSelector=metadata.name%3D{SCOPE}-tls')['items']:
+            if 'cluster-name' not in secret['metadata'].get('labels', {}):
+                self._delete(self._namespace.path(f'secrets/{SCOPE}-tls'))
 
     def _issue_certificate(self) -> None:
         """Create the Secret that the pods mount, if the user or cert-manager provides it."""

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart d993e7a1bfc75067
+# Rendered by scripts/render-charts from chart 89d18a859ba18f28
 ---
 # Source: patroni/templates/pgbouncer.yaml
 apiVersion: networking.k8s.io/v1
@@ -187,6 +187,8 @@ stringData:
       pg_hba_admits_members: true
   1-pgbouncer.yml: |
     postgresql:
+      pooler_config: /etc/patroni/pooler.ini
+      # Images for charts before 3.5.0 do not pause PgBouncer without this hook.
       before_stop: /usr/local/bin/pooler stops /etc/patroni/pooler.ini
   pooler.ini: |
     [pooler]
@@ -416,7 +418,7 @@ spec:
         patroni/client-of: "demo"
         app.kubernetes.io/name: patroni-pooler
       annotations:
-        patroni/pgbouncer: "81e5b6cc69a3d37c"
+        patroni/pgbouncer: "78ef8afbb290c9e1"
     spec:
       automountServiceAccountToken: false
       securityContext:
@@ -846,7 +848,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: 'demo-db-8cc9b1f9'
+  name: 'demo-db-3a6f62ac'
   labels:
     application: patroni
     cluster-name: "demo"
@@ -888,7 +890,7 @@ spec:
         env:
         # Kubernetes expands $(NAME) in a value, and turns $$ into $.
         - name: DEFINITIONS
-          value: "{\"databases\":[{\"extensions\":[\"pg_trgm\"],\"name\":\"shop\",\"owner\":\"shop\"}],\"isStandbyCluster\":false,\"roles\":[{\"database\":\"shop\",\"name\":\"shop\",\"secretName\":\"demo-role-shop\"},{\"database\":\"shop\",\"existingSecret\":\"reports\",\"memberOf\":[\"pg_read_all_data\"],\"name\":\"shop_reports\",\"passwordVariable\":\"ROLE_PASSWORD_1\",\"secretName\":\"demo-role-shop-reports\"}]}"
+          value: "{\"databases\":[{\"extensions\":[\"pg_trgm\"],\"name\":\"shop\",\"owner\":\"shop\"}],\"hasPooler\":true,\"isStandbyCluster\":false,\"roles\":[{\"database\":\"shop\",\"name\":\"shop\",\"secretName\":\"demo-role-shop\"},{\"database\":\"shop\",\"existingSecret\":\"reports\",\"memberOf\":[\"pg_read_all_data\"],\"name\":\"shop_reports\",\"passwordVariable\":\"ROLE_PASSWORD_1\",\"secretName\":\"demo-role-shop-reports\"}]}"
         - name: PGHOST
           value: 'demo.databases.svc'
         - name: PGPORT

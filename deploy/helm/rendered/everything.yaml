@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart d993e7a1bfc75067
+# Rendered by scripts/render-charts from chart 89d18a859ba18f28
 ---
 # Source: patroni/templates/policies.yaml
 apiVersion: networking.k8s.io/v1
@@ -98,6 +98,8 @@ stringData:
         ssl_key_file: /etc/certificates/tls.key
   1-pgbouncer.yml: |
     postgresql:
+      pooler_config: /etc/patroni/pooler.ini
+      # Images for charts before 3.5.0 do not pause PgBouncer without this hook.
       before_stop: /usr/local/bin/pooler stops /etc/patroni/pooler.ini
   pooler.ini: |
     [pooler]
@@ -153,7 +155,7 @@ stringData:
       mode: "off"
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
-  dcs.json: "{}"
+  dcs.json: "{\"helm_chart\":{\"applied\":{},\"members\":null}}"
 
 ---
 # Source: patroni/templates/rbac.yaml
@@ -351,7 +353,7 @@ spec:
       annotations:
         # Restarts the pods when `config` changes. A change to `dcs` requires no restart.
         patroni/config: "bac2be3976a2e06d"
-        patroni/pgbouncer: "918082774fae8544"
+        patroni/pgbouncer: "0b6eb8cbfa3cbc35"
         prometheus.io/port: "8008"
         prometheus.io/scrape: "true"
     spec:

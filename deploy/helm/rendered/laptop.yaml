@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart d993e7a1bfc75067
+# Rendered by scripts/render-charts from chart 89d18a859ba18f28
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1
@@ -62,7 +62,7 @@ stringData:
     {}
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
-  dcs.json: "{}"
+  dcs.json: "{\"helm_chart\":{\"applied\":{},\"members\":null}}"
 
 ---
 # Source: patroni/templates/rbac.yaml

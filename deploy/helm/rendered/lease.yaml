@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart d993e7a1bfc75067
+# Rendered by scripts/render-charts from chart 89d18a859ba18f28
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart d993e7a1bfc75067
+# Rendered by scripts/render-charts from chart 89d18a859ba18f28
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -118,6 +118,8 @@ stringData:
         ssl_key_file: /etc/certificates/tls.key
   1-pgbouncer.yml: |
     postgresql:
+      pooler_config: /etc/patroni/pooler.ini
+      # Images for charts before 3.5.0 do not pause PgBouncer without this hook.
       before_stop: /usr/local/bin/pooler stops /etc/patroni/pooler.ini
   pooler.ini: |
     [pooler]
@@ -341,7 +343,7 @@ spec:
       annotations:
         # Restarts the pods when `config` changes. A change to `dcs` requires no restart.
         patroni/config: "44136fa355b3678a"
-        patroni/pgbouncer: "25e2b5af28d6a8b2"
+        patroni/pgbouncer: "5d7c085e2d3750ce"
     spec:
       serviceAccountName: "no"
       terminationGracePeriodSeconds: 120

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart d993e7a1bfc75067
+# Rendered by scripts/render-charts from chart 89d18a859ba18f28
 ---
 # Source: patroni/templates/policies.yaml
 apiVersion: networking.k8s.io/v1

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart d993e7a1bfc75067
+# Rendered by scripts/render-charts from chart 89d18a859ba18f28
 ---
 # Source: patroni/templates/policies.yaml
 apiVersion: networking.k8s.io/v1
@@ -115,6 +115,8 @@ stringData:
         ssl_key_file: /etc/certificates/tls.key
   1-pgbouncer.yml: |
     postgresql:
+      pooler_config: /etc/patroni/pooler.ini
+      # Images for charts before 3.5.0 do not pause PgBouncer without this hook.
       before_stop: /usr/local/bin/pooler stops /etc/patroni/pooler.ini
   pooler.ini: |
     [pooler]
@@ -330,7 +332,7 @@ spec:
       annotations:
         # Restarts the pods when `config` changes. A change to `dcs` requires no restart.
         patroni/config: "44136fa355b3678a"
-        patroni/pgbouncer: "d75c0bd488b4b8c5"
+        patroni/pgbouncer: "2ef49342c05e03ca"
     spec:
       serviceAccountName: "demo"
       terminationGracePeriodSeconds: 120

@@ -37,6 +37,9 @@ postgresql:
 {{- $dcs := include "patroni.appliedDcs" . | fromJson -}}
 {{- if .Values.applyDcs -}}
 {{- $_ := set $dcs "helm_chart" (dict "members" (include "patroni.memberNames" . | fromJsonArray) "defaults" (include "patroni.defaultDcs" . | fromYaml)) -}}
+{{- else -}}
+{{- /* Without `defaults`, the Job only merges. The record lets a later Job remove `backup`. */ -}}
+{{- $_ := set $dcs "helm_chart" (dict "members" nil "applied" (deepCopy $dcs)) -}}
 {{- end -}}
 {{- toJson $dcs -}}
 {{- end -}}
@@ -50,6 +53,8 @@ postgresql:
 {{- end -}}
 {{- if .Values.applyDcs -}}
 {{- $_ := set $dcs "helm_chart" (dict "members" (include "patroni.memberNames" . | fromJsonArray) "applied" $applied) -}}
+{{- else if $applied -}}
+{{- $_ := set $dcs "helm_chart" (dict "applied" $applied) -}}
 {{- end -}}
 {{- toYaml $dcs -}}
 {{- end -}}

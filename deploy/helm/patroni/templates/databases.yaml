@@ -48,6 +48,7 @@ spec:
 {{- $roles := include "patroni.roles" . | fromJsonArray -}}
 {{- $tls := ne (include "patroni.tls" .) "none" -}}
 {{- $definitions := dict "roles" $roles "databases" .Values.databases "isStandbyCluster" (not (empty .Values.dcs.standby_cluster)) -}}
+{{- $_ := set $definitions "hasPooler" .Values.pgbouncer.enabled -}}
 metadata:
   labels:
     app.kubernetes.io/name: patroni-databases

@@ -13,7 +13,9 @@ metadata:
 type: kubernetes.io/tls
 data:
   {{- $there := lookup "v1" "Secret" .Release.Namespace $name | default dict }}
-  {{- if $there.data }}
+  {{- if dig "metadata" "annotations" "cert-manager.io/certificate-name" "" $there }}
+  {{- printf "cannot use tls.from: chart, because the Secret %q has a certificate from cert-manager that would no longer be renewed. HINT: Keep tls.from: cert-manager, or replace the certificate as described under \"Certificates\" in docs/kubernetes-operations.md." $name | fail }}
+  {{- else if $there.data }}
   {{- toYaml $there.data | nindent 2 }}
   {{- else if include "patroni.isOnline" . }}
   {{- $authority := genCA (printf "%s %s" .Release.Namespace (include "patroni.scope" .)) 36500 }}
