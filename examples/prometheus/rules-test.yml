@@ -319,6 +319,32 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, scope: shop, name: pg1}
       exp_annotations: {summary: 'pg1 in shop cannot serve the virtual IP'}
+- name: every PgBouncer is down in shop, one is down in billing, and one restarts in crm
+  interval: 1m
+  input_series:
+  - {series: 'patroni_pooler_up{scope="shop",name="pg1"}', values: 0x10}
+  # This member becomes unreachable while its PgBouncer is running.
+  - {series: 'patroni_pooler_up{scope="shop",name="pg2"}', values: 1 stale}
+  - {series: 'patroni_pooler_up{scope="billing",name="pg1"}', values: 1x10}
+  - {series: 'patroni_pooler_up{scope="billing",name="pg2"}', values: 0x10}
+  - {series: 'patroni_pooler_up{scope="crm",name="pg1"}', values: 1 1 0 1x7}
+  # This cluster has no PgBouncer.
+  - {series: 'patroni_primary{scope="wiki",name="pg1"}', values: 1x10}
+  alert_rule_test:
+  - {eval_time: 1m, alertname: PatroniPoolerUnavailable}
+  - eval_time: 2m
+    alertname: PatroniPoolerUnavailable
+    exp_alerts:
+    - exp_labels: {severity: critical, scope: shop}
+      exp_annotations: {summary: 'No PgBouncer of shop serves clients'}
+  - {eval_time: 4m, alertname: PatroniPoolerDown}
+  - eval_time: 6m
+    alertname: PatroniPoolerDown
+    exp_alerts:
+    - exp_labels: {severity: warning, scope: shop, name: pg1}
+      exp_annotations: {summary: 'pg1 in shop reports that PgBouncer or its controller is down'}
+    - exp_labels: {severity: warning, scope: billing, name: pg2}
+      exp_annotations: {summary: 'pg2 in billing reports that PgBouncer or its controller is down'}
 - name: problems from the catalogue, and a volume that fills up
   interval: 1m
   input_series:

@@ -103,6 +103,17 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations: {summary: '{{ $labels.name }} in {{ $labels.scope }} cannot serve the virtual IP'}
+  - alert: PatroniPoolerUnavailable
+    # Only members that monitor a PgBouncer have this metric.
+    expr: max by (scope) (patroni_pooler_up) == 0
+    for: 1m
+    labels: {severity: critical}
+    annotations: {summary: 'No PgBouncer of {{ $labels.scope }} serves clients'}
+  - alert: PatroniPoolerDown
+    expr: max by (scope, name) (patroni_pooler_up) == 0
+    for: 5m
+    labels: {severity: warning}
+    annotations: {summary: '{{ $labels.name }} in {{ $labels.scope }} reports that PgBouncer or its controller is down'}
   - alert: PatroniProblem
     # This covers the codes in docs/problems.md, including those of later releases.
     expr: max by (scope, code, level, member) (patroni_problem unless on (level) label_replace(vector(1), "level", "info", "", "")

@@ -140,6 +140,16 @@ spec:
       for: 5m
       labels: {severity: warning, scope: {{ $scope | quote }}}
       annotations: {summary: '{{`{{ $labels.name }}`}} in {{ $scope }} cannot serve the virtual IP'}
+    - alert: PatroniPoolerUnavailable
+      expr: max by (scope) (patroni_pooler_up{{ $ours }}) == 0
+      for: 1m
+      labels: {severity: critical, scope: {{ $scope | quote }}}
+      annotations: {summary: 'No PgBouncer of {{ $scope }} serves clients'}
+    - alert: PatroniPoolerDown
+      expr: max by (scope, name) (patroni_pooler_up{{ $ours }}) == 0
+      for: 5m
+      labels: {severity: warning, scope: {{ $scope | quote }}}
+      annotations: {summary: '{{`{{ $labels.name }}`}} in {{ $scope }} reports that PgBouncer or its controller is down'}
     - alert: PatroniProblem
       expr: max by (scope, code, level, member) (patroni_problem{{ $ours }} unless on (level) label_replace(vector(1), "level", "info", "", "")
         unless on (code) label_replace(vector(1), "code", "member-missing", "", ""))
