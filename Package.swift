@@ -109,7 +109,7 @@ let package = Package(
             "PatroniAPI",
             ["PatroniHTTP", "PatroniPorts", "PatroniAssessment", "PatroniConfiguration", "PatroniPooler", logging],
             [.embedInCode("Dashboard/dashboard.html")]),
-        module("PatroniPooler", ["PatroniHTTP", "PatroniPostgres", logging] + http),
+        module("PatroniPooler", ["PatroniHTTP", "PatroniPostgres", logging]),
         module("PatroniMembers", ["PatroniHTTP", "PatroniPorts", "PatroniConfiguration", logging]),
         module("PatroniDCS", ["PatroniHTTP", "PatroniDCSCore", "PatroniConfiguration", "CSQLite", logging]),
         simulatedModule(

@@ -76,7 +76,11 @@ package struct PoolerSettings: Sendable, Equatable {
 
     /// Returns the file of the member's pooler, or nil if it has none. This call blocks.
     package static func file(configured: FilePath?, scope: String, name: String) -> FilePath? {
-        configured ?? ((try? PoolerSettings(contentsOf: defaultFile))?.member == "\(scope)/\(name)" ? defaultFile : nil)
+        if let configured { return configured }
+        // An error in another line must be reported, and not disable the pooler silently.
+        let lines = ((try? FileReading.text(defaultFile)) ?? "").split(whereSeparator: \.isNewline)
+        let members = lines.compactMap { try? entries(in: "[pooler]\n\($0)", source: "")["member"] }
+        return members.last == "\(scope)/\(name)" ? defaultFile : nil
     }
 
     /// Returns the entries of the section `pooler`. A line that is indented further continues the previous value.

@@ -1,5 +1,6 @@
 // A session on PgBouncer's administration console.
 
+import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage

@@ -86,13 +86,15 @@ actor LocalServerMirror {
     /// Without `ca` or `agent`, the file is from a release that offered no TLS in that case, so clients might not use it.
     private func tlsSettings(_ server: ServerTLSFiles, verifies: Bool) -> String {
         let isRequired = settings.caFile != nil || settings.agentConfiguration != nil
-        let trust = ["client", "server"].map { "\($0)_tls_ca_file = \(files.trustedCAs)\n" }.joined()
+        // Without a CA file, PgBouncer does not start on a host that lacks the system's bundle.
         return """
             client_tls_sslmode = \(isRequired ? "require" : "allow")
             client_tls_cert_file = \(server.certificate)
             client_tls_key_file = \(server.key)
+            client_tls_ca_file = \(verifies ? files.trustedCAs.string : server.certificate)
+            server_tls_ca_file = \(verifies ? files.trustedCAs.string : server.certificate)
             server_tls_sslmode = \(verifies ? "verify-ca" : "prefer")
-            \(verifies ? trust : "")
+
             """
     }
 

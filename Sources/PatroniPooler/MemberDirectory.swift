@@ -117,13 +117,3 @@ struct MemberDirectory: Sendable {
         await HostResolver.addresses(of: host, by: time.now + .seconds(2), time: time)
     }
 }
-
-extension SocketStream {
-    /// Returns nil if the server accepts a connection.
-    static func probe(_ server: Endpoint, within timeout: Duration) async -> SocketError? {
-        do throws(SocketError) { try await connect(to: server, within: timeout, lifetime: timeout).close() } catch {
-            return error
-        }
-        return nil
-    }
-}

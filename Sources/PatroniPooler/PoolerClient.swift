@@ -3,8 +3,10 @@
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniDiagnostics
+import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 enum PoolerRequest: String {
     /// The controller closes the connection when no transaction runs on the sender's server any more.
@@ -34,6 +36,26 @@ package struct PoolerClient: Sendable {
 
     package init(_ settings: PoolerSettings, time: any TimeSource = SystemClock()) {
         (self.settings, self.time) = (settings, time)
+    }
+
+    /// Returns nil if the member has no PgBouncer to monitor.
+    package static func health(
+        of member: MemberName, in scope: String, configuredFile: FilePath?, isLeader: Bool, time: any TimeSource
+    ) async -> Health? {
+        do throws(ConfigurationError) {
+            let settings = try await offPool { () throws(ConfigurationError) -> PoolerSettings? in
+                guard let file = PoolerSettings.file(configured: configuredFile, scope: scope, name: member.text)
+                else { return nil }
+                return try PoolerSettings(contentsOf: file)
+            }
+            guard let settings else { return nil }
+            return await PoolerClient(settings, time: time).health(seenBy: member, isLeader: isLeader)
+        } catch {
+            let problem = ClusterProblem(
+                .pooler, on: member, message: "\(member) could not pause or check PgBouncer: \(error)".withFullStop,
+                advice: "Correct the file.")
+            return Health(isServing: false, problems: [problem])
+        }
     }
 
     /// Returns when every reachable PgBouncer is paused and has finished its transactions. The result has the errors.
@@ -90,7 +112,11 @@ package struct PoolerClient: Sendable {
                 outage: json["outage"]?.string, faults: json["faults"]?.array?.compactMap(\.string) ?? [])
         } catch {
             if error == .closedByPeer { return nil }
-            return PoolerStatus(outage: "would not follow a new primary, because its controller is not responding")
+            // The name of the socket ends in PgBouncer's port.
+            let port = settings.consoleSocket.fileName.split(separator: ".").last.flatMap { Int($0) } ?? 6432
+            return await SocketStream.probe(Endpoint(host: address, port: port), within: .milliseconds(500)) == nil
+                ? PoolerStatus(faults: ["would not follow a new primary, because its controller is not responding"])
+                : PoolerStatus(outage: "is not running, and its controller is not responding")
         }
     }
 

@@ -77,7 +77,7 @@ package actor PoolerController {
         event.resolve(())
     }
 
-    /// Only this method changes PgBouncer, so that no two commands overlap.
+    /// Only this method pauses, reloads and resumes PgBouncer, so that these commands never overlap.
     private func reconcile() async {
         let waiting = exchange(&announcements, with: [])
         route = routing.route(at: time.now)

@@ -15,8 +15,8 @@ import Testing
         // The loop and the simulator know nothing of HTTP and of libpq.
         ["PatroniLoop", "PatroniDCSCore", "PatroniPostgres", "PatroniAssessment"],
         ["PatroniHTTP", "PatroniSimulation", "PatroniWALRecovery"],
-        ["PatroniDCS", "PatroniAPI", "PatroniMembers", "PatroniMajorUpgrade"],
-        ["PatroniBackup"],
+        ["PatroniDCS", "PatroniPooler", "PatroniMembers", "PatroniMajorUpgrade"],
+        ["PatroniBackup", "PatroniAPI"],
         ["PatroniAgent", "PatroniControl", "PatroniHelpers", "PatroniProvisioning"],
         ["patroni", "patronictl", "patroni_simulator"],
     ]

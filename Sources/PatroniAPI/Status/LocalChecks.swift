@@ -1,7 +1,6 @@
 // The results of this member's checks and write probes, which all readers share.
 
 import PatroniClusterModel
-import PatroniConfiguration
 import PatroniDiagnostics
 import PatroniHTTP
 import PatroniPlatform
@@ -60,13 +59,9 @@ struct LocalChecks {
     func poolerHealth(_ freshness: Freshness) async -> PoolerClient.Health? {
         let snapshot = status.current
         return await pooler.result(of: snapshot.name, within: .milliseconds(500), lifetime: freshness.lifetime) {
-            let settings = await offPool {
-                PoolerSettings.file(configured: snapshot.poolerFile, scope: snapshot.scope, name: snapshot.name.text)
-                    .flatMap { try? PoolerSettings(contentsOf: $0) }
-            }
-            guard let settings else { return nil }
-            return await PoolerClient(settings, time: time)
-                .health(seenBy: snapshot.name, isLeader: snapshot.isLeader(at: time.now))
+            await PoolerClient.health(
+                of: snapshot.name, in: snapshot.scope, configuredFile: snapshot.poolerFile,
+                isLeader: snapshot.isLeader(at: time.now), time: time)
         } ?? nil
     }
 

@@ -1,4 +1,4 @@
-// Refuses PostgreSQL parameters from the Helm chart that would do harm, because nobody confirms the changes of its Job.
+// Refuses PostgreSQL settings from the Helm chart that would do harm, because nobody confirms the changes of its Job.
 
 import PatroniConfiguration
 import PatroniPlatform
@@ -10,7 +10,7 @@ struct ChartChangeCheck {
     /// The Job runs the members' image, which has one directory for each PostgreSQL version here.
     var installationRoot: FilePath = "/usr/lib/postgresql"
 
-    /// Throws for an invalid value or a missing library that `old` does not have.
+    /// Throws for an invalid value or pg_hba rule, or a missing library, that `old` does not have.
     func requireUsable(_ new: JSONObject, replacing old: JSONObject) throws(ControlError) {
         let known = Set(problems(in: old))
         let problems = problems(in: new).filter { !known.contains($0) }
@@ -24,6 +24,11 @@ struct ChartChangeCheck {
     }
 
     private func problems(in values: JSONObject) -> [String] {
+        let rules = ServerRole.variants(of: "pg_hba").flatMap { values["postgresql"]?[$0]?.array ?? [] }
+        return parameterProblems(in: values) + HBASyntax.problems(in: rules.compactMap(\.string))
+    }
+
+    private func parameterProblems(in values: JSONObject) -> [String] {
         let parameters = values.postgresParameters
         let hasOwnLibraryPath = parameters.contains { $0.name.lowercased() == "dynamic_library_path" }
         return parameters.flatMap { _, name, value -> [String] in

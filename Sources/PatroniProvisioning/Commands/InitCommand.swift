@@ -153,6 +153,9 @@ struct InitCommand: NodeCommand {
                 "    \(TokenCommand.joinCommandLine(node, entry.token))\n\nThe token is valid until \(TokenCommand.formatted(entry.ends))."
             )
             host.printLine(Self.connectionHelp(try LocalMember(host).settings, host.layout))
+            if pooler {
+                host.printLine("Applications connect to PgBouncer on port 6432, with their own role. See pgbouncer.md.")
+            }
         }
     }
 

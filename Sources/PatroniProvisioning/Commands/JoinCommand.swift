@@ -120,7 +120,9 @@ struct JoinCommand: NodeCommand {
                 HINT: Join without the option, and then follow "Changing an existing cluster" in client-tls.md.
                 """)
         }
-        _ = try await certificate.apply(to: &plan, clusterAuthority: bundle.serverAuthority, on: host)
+        for line in try await certificate.apply(to: &plan, clusterAuthority: bundle.serverAuthority, on: host) {
+            host.printLine("This node will \(line).")
+        }
         guard let virtualIP = try VirtualIPSettings.read(plan.settings) else { return }
         do throws(NodeError) { try VirtualIPNetwork().requireUsable(virtualIP) } catch {
             throw NodeError(

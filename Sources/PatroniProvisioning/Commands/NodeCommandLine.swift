@@ -106,7 +106,7 @@ package struct NodeCommandLine: Sendable {
             return isHelp ? 0 : 2
         }
         // Subprocesses that run as postgres might not have access to the operator's working directory.
-        _ = chdir("/")
+        if SystemInfo.isSuperuser || subcommand != .pooler { _ = chdir("/") }
         do throws(NodeError) { try await command.execute() } catch {
             Output.printError("\(errorPrefix(for: command)): \(error)")
             return 1

@@ -87,7 +87,10 @@ struct PoolerSetup {
             // The controller reloads PgBouncer when it starts. Unlike `systemctl reload`, that aborts no server login.
             try await host.services.restart(Services.pooler)
         }
-        try await host.tools.run(["systemctl", "start", Services.pgBouncer])
+        guard try await host.tools.succeeds(["systemctl", "start", Services.pgBouncer]) else {
+            throw NodeError(
+                "could not start PgBouncer\nHINT: Check \"journalctl -u pgbouncer\", and run \"patroni pooler setup\".")
+        }
         try await report(on: agent, settings)
     }
 
@@ -139,9 +142,9 @@ struct PoolerSetup {
     /// The script's path keeps working, because `postgresql.before_stop` can refer to it.
     private func replaceScript() async throws(NodeError) {
         if FileReading.exists(Self.scriptFile) {
-            try NodeError.catching {
-                try AtomicFile.write(Self.scriptFile, "#!/bin/sh\nexec /usr/bin/patroni pooler \"$@\"\n", mode: 0o755)
-            }
+            let program = FileReading.linkTarget("/proc/self/exe") ?? "patroni"
+            let script = "#!/bin/sh\nexec '\(program)' pooler \"$@\"\n"
+            try NodeError.catching { try AtomicFile.write(Self.scriptFile, script, mode: 0o755) }
         }
         // The packaged unit has the old name as an alias, which is a link at the same path.
         if FileReading.exists(Self.scriptUnitFile), FileReading.linkTarget(Self.scriptUnitFile) == nil {

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 89d18a859ba18f28
+# Rendered by scripts/render-charts from chart a2093fb2f620cf2a
 ---
 # Source: patroni/templates/policies.yaml
 apiVersion: networking.k8s.io/v1
@@ -869,6 +869,16 @@ spec:
       for: 5m
       labels: {severity: warning, scope: "batman"}
       annotations: {summary: '{{ $labels.name }} in batman cannot serve the virtual IP'}
+    - alert: PatroniPoolerUnavailable
+      expr: max by (scope) (patroni_pooler_up{namespace="databases",scope="batman"}) == 0
+      for: 1m
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'No PgBouncer of batman serves clients'}
+    - alert: PatroniPoolerDown
+      expr: max by (scope, name) (patroni_pooler_up{namespace="databases",scope="batman"}) == 0
+      for: 5m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: '{{ $labels.name }} in batman reports that PgBouncer or its controller is down'}
     - alert: PatroniProblem
       expr: max by (scope, code, level, member) (patroni_problem{namespace="databases",scope="batman"} unless on (level) label_replace(vector(1), "level", "info", "", "")
         unless on (code) label_replace(vector(1), "code", "member-missing", "", ""))

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 89d18a859ba18f28
+# Rendered by scripts/render-charts from chart a2093fb2f620cf2a
 ---
 # Source: patroni/templates/policies.yaml
 apiVersion: networking.k8s.io/v1

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 89d18a859ba18f28
+# Rendered by scripts/render-charts from chart a2093fb2f620cf2a
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -739,6 +739,16 @@ spec:
       for: 5m
       labels: {severity: warning, scope: "demo"}
       annotations: {summary: '{{ $labels.name }} in demo cannot serve the virtual IP'}
+    - alert: PatroniPoolerUnavailable
+      expr: max by (scope) (patroni_pooler_up{namespace="databases",scope="demo"}) == 0
+      for: 1m
+      labels: {severity: critical, scope: "demo"}
+      annotations: {summary: 'No PgBouncer of demo serves clients'}
+    - alert: PatroniPoolerDown
+      expr: max by (scope, name) (patroni_pooler_up{namespace="databases",scope="demo"}) == 0
+      for: 5m
+      labels: {severity: warning, scope: "demo"}
+      annotations: {summary: '{{ $labels.name }} in demo reports that PgBouncer or its controller is down'}
     - alert: PatroniProblem
       expr: max by (scope, code, level, member) (patroni_problem{namespace="databases",scope="demo"} unless on (level) label_replace(vector(1), "level", "info", "", "")
         unless on (code) label_replace(vector(1), "code", "member-missing", "", ""))

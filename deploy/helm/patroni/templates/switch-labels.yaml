@@ -21,7 +21,11 @@ spec:
       - name: switch
         image: {{ printf "%s:%s" .Values.image.repository .Values.image.tag | quote }}
         imagePullPolicy: {{ .Values.image.pullPolicy | quote }}
-        command: {{ list "switch-labels" $scope .Values.leaderLabelValue .Values.followerLabelValue | toJson }}
+        command:
+        - sh
+        - -c
+        - command -v "$0" > /dev/null || { echo 'changing the role label requires an image for chart 3.5.0 or later'; exit 1; }; exec "$0" "$@"
+        {{- list "switch-labels" $scope .Values.leaderLabelValue .Values.followerLabelValue | toYaml | nindent 8 }}
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext: {{- include "patroni.containerSecurity" . | nindent 10 }}
         resources: {{- toYaml .Values.jobs.resources | nindent 10 }}

@@ -4,19 +4,18 @@ import Glibc
 import NIOCore
 import NIOPosix
 import PatroniClusterModel
-import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-enum SocketError: Error, Equatable, CustomStringConvertible {
+package enum SocketError: Error, Equatable, CustomStringConvertible {
     /// No process accepts connections at the address, but its host is up.
     case notListening(String)
     case closedByPeer
     case timedOut
     case failed(String)
 
-    var description: String {
+    package var description: String {
         switch self {
         case .notListening(let address): "could not connect to \(address): no process is listening"
         case .closedByPeer: "the connection was closed"
@@ -35,13 +34,13 @@ enum SocketError: Error, Equatable, CustomStringConvertible {
 }
 
 /// Only one task reads at a time. Call ``close()`` when the connection is no longer needed.
-final class SocketStream {
+package final class SocketStream {
     /// A connection that no task reads yet.
-    struct Connection: Sendable {
+    package struct Connection: Sendable {
         fileprivate let channel: any Channel
         fileprivate let input: AsyncStream<Result<[UInt8], SocketError>>
 
-        var peerAddress: String? { channel.remoteAddress?.ipAddress.flatMap { IPAddress($0)?.description } }
+        package var peerAddress: String? { channel.remoteAddress?.ipAddress.flatMap { IPAddress($0)?.description } }
     }
 
     private static let maximumLineLength = 1 << 16
@@ -51,7 +50,7 @@ final class SocketStream {
     private var input: AsyncStream<Result<[UInt8], SocketError>>.Iterator
     private var buffer: [UInt8] = []
 
-    init(_ connection: Connection, lifetime: Duration) {
+    package init(_ connection: Connection, lifetime: Duration) {
         (channel, input) = (connection.channel, connection.input.makeAsyncIterator())
         expiry = channel.eventLoop.scheduleTask(in: TimeAmount(lifetime)) { [channel] in
             channel.pipeline.fireErrorCaught(SocketError.timedOut)
@@ -59,7 +58,7 @@ final class SocketStream {
     }
 
     /// With `detectsHostFailure`, a read fails one to two seconds after the peer's host has failed.
-    static func connect(
+    package static func connect(
         to server: Endpoint, from source: String? = nil, within timeout: Duration, lifetime: Duration,
         detectsHostFailure: Bool = false
     ) async throws(SocketError) -> SocketStream {
@@ -77,7 +76,7 @@ final class SocketStream {
         } catch { throw SocketError(error, address: "\(server)") }
     }
 
-    static func connect(to path: FilePath, lifetime: Duration) async throws(SocketError) -> SocketStream {
+    package static func connect(to path: FilePath, lifetime: Duration) async throws(SocketError) -> SocketStream {
         do {
             let connection = try await ClientBootstrap(group: PatroniEventLoop.shared)
                 .connectTimeout(TimeAmount(lifetime))
@@ -87,7 +86,7 @@ final class SocketStream {
     }
 
     /// Accepts connections until the process exits. Without a host, it listens on all addresses.
-    static func listen(on host: String?, port: Int, accept: @escaping @Sendable (Connection) -> Void)
+    package static func listen(on host: String?, port: Int, accept: @escaping @Sendable (Connection) -> Void)
         async throws(SocketError)
     {
         let bootstrap = ServerBootstrap(group: PatroniEventLoop.shared)
@@ -96,7 +95,10 @@ final class SocketStream {
         do {
             if host == nil, (try? await bootstrap.bind(host: "::", port: port).get()) != nil { return }
             _ = try await bootstrap.bind(host: host ?? "0.0.0.0", port: port).get()
-        } catch { throw .failed("could not listen on port \(port): \(error)") }
+        } catch {
+            let reason = (error as? IOError).map { "\(Errno($0.errnoCode))" } ?? "\(error)"
+            throw .failed("could not listen on port \(port): \(reason)")
+        }
     }
 
     @Sendable private static func adopt(_ channel: any Channel) -> EventLoopFuture<Connection> {
@@ -108,17 +110,17 @@ final class SocketStream {
     }
 
     /// Returns when the kernel has accepted the bytes.
-    func write(_ bytes: some Sequence<UInt8>, isolation: isolated (any Actor)? = #isolation) async throws(SocketError) {
+    package func write(_ bytes: some Sequence<UInt8>, isolation: isolated (any Actor)? = #isolation) async throws(SocketError) {
         do { try await channel.writeAndFlush(ByteBuffer(bytes: bytes)).get() } catch { throw .closedByPeer }
     }
 
-    func read(_ count: Int, isolation: isolated (any Actor)? = #isolation) async throws(SocketError) -> [UInt8] {
+    package func read(_ count: Int, isolation: isolated (any Actor)? = #isolation) async throws(SocketError) -> [UInt8] {
         while buffer.count < count { try await receive() }
         defer { buffer.removeFirst(count) }
         return Array(buffer.prefix(count))
     }
 
-    func readLine(isolation: isolated (any Actor)? = #isolation) async throws(SocketError) -> String {
+    package func readLine(isolation: isolated (any Actor)? = #isolation) async throws(SocketError) -> String {
         while true {
             if let end = buffer.firstIndex(of: UInt8(ascii: "\n")) {
                 return String(decoding: try await read(end + 1).dropLast(), as: UTF8.self)
@@ -129,14 +131,14 @@ final class SocketStream {
     }
 
     /// Discards all input, and returns why the connection has ended.
-    func waitForEnd(isolation: isolated (any Actor)? = #isolation) async -> SocketError {
+    package func waitForEnd(isolation: isolated (any Actor)? = #isolation) async -> SocketError {
         while true {
             buffer = []
             do throws(SocketError) { try await receive() } catch { return error }
         }
     }
 
-    func close() {
+    package func close() {
         expiry.cancel()
         channel.close(promise: nil)
     }
@@ -144,6 +146,16 @@ final class SocketStream {
     private func receive(isolation: isolated (any Actor)? = #isolation) async throws(SocketError) {
         guard let result = await input.next(isolation: isolation) else { throw .timedOut }
         buffer += try result.get()
+    }
+}
+
+extension SocketStream {
+    /// Returns nil if the server accepts a connection.
+    package static func probe(_ server: Endpoint, within timeout: Duration) async -> SocketError? {
+        do throws(SocketError) { try await connect(to: server, within: timeout, lifetime: timeout).close() } catch {
+            return error
+        }
+        return nil
     }
 }
 
