@@ -59,8 +59,10 @@ def shows(machine, command, words):
     until(lambda: expect(words in (text := ' '.join(machine.attempt(command)[1].split())), f'{command} lacks "{words}": {text}'))
 
 
-def cluster(site, servers, witnesses=0, options='--synchronous'):
+def cluster(site, servers, witnesses=0, options='--synchronous', packages=''):
     machines = [site.machine(f'pg{n}', n) for n in range(1, servers + witnesses + 1)]
+    for machine in machines[:servers] if packages else ():
+        machine.run(f'apt-get install -y {packages}')
     began = time.monotonic()
     join = invitation(machines[0].run(f'patroni init shop --yes {options}', loud=True))
     took = [time.monotonic() - began]

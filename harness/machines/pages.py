@@ -44,8 +44,11 @@ class Page:
     def skip(self, number):
         self.pending.remove((self.heading, number))
 
-    def run(self, *numbers, answers=('y',), token=''):
-        """Runs the steps, and returns their output. `answers` are typed at the prompts, and `token` replaces TOKEN."""
+    def run(self, *numbers, answers=('y',), token='', options=''):
+        """Runs the steps, and returns their output. `answers` are typed at the prompts, and `token` replaces TOKEN.
+
+        `options` are appended to the command.
+        """
         output = ''
         for number in numbers:
             expect((self.heading, number) in self.steps, f'{self.path}: step {number} of "{self.heading}" has no command')
@@ -55,8 +58,9 @@ class Page:
             nodes = [machine for machine in self.machines if machine.process and not machine.name.startswith('app')]
             targets = [by_name[name] for name in names] or nodes
             typed = shlex.quote('\n'.join(answers))
+            command = f"{command.replace('TOKEN', token)} {options}".rstrip()
             for machine in targets:
-                output += machine.run(f'export HOME=/root; cd; exec <<< {typed}\n' + command.replace('TOKEN', token))
+                output += machine.run(f'export HOME=/root; cd; exec <<< {typed}\n{command}')
         return output
 
     def wait_for(self, number, pattern, seconds=120, **options):

@@ -1,22 +1,30 @@
 """The setup of docs/production.md as a whole, and the PgBouncer recipe of earlier releases. Commands come from the pages."""
 
+import contextlib
 import json
 import os
 import re
 import shlex
+import shutil
 import textwrap
 import time
+from collections.abc import Iterator, Sequence
 
-from .checks import cluster, expect, healthy, refuses, shows, sql
+from .checks import cluster, expect, healthy, invitation, refuses, shows, sql
 from .client_tls import MEMBER_LOGINS, SERVER_CERTIFICATE, write
 from .guides import token_of
 from .pages import Page
 from .sessions import TABLE, Sessions
 from .site import PROJECT, Machine, Site, call, say, until
 
-SETUP = '/usr/share/doc/patroni-swift/examples/pgbouncer/setup'
+EXAMPLES = '/usr/share/doc/patroni-swift/examples/pgbouncer'
+SETUP = 'patroni pooler setup'
 # A release whose recipe copied the password hashes once, and listed the members in pooler.ini.
 EARLIER_RECIPE = 'fea339b2'
+# The last release whose controller was a Python script.
+PYTHON_RECIPE = 'c49e972b'
+CERTIFICATE_STEPS = ('client-tls.md', 'Changing an existing cluster')
+TIMEOUTS = ' '.join(re.search(r'connect_timeout=[^"]+', (PROJECT / 'docs/production.md').read_text())[0].split())
 REQUEST = 'openssl req -x509 -newkey rsa:2048 -nodes'
 
 
@@ -57,21 +65,21 @@ class Company:
         )
 
     def issue(self, node):
-        """Leaves server.crt, server.key and server-ca.crt in the node's /root. The certificate has no IP address."""
+        """Leaves server.crt, server.key and company-ca.crt in the node's /root. The certificate has no IP address."""
         name = f'{node.name}.example.com'
         self.host.run(
             f'cd /root; {REQUEST} -subj /CN={name} -CA issuer.crt -CAkey issuer.key -addext subjectAltName=DNS:{name}'
             ' -addext basicConstraints=CA:false -keyout server.key -out server.crt; cat issuer.crt >> server.crt;'
             f" sed -i '/ {name}$/d' /etc/hosts; echo {node.address} {name} >> /etc/hosts"
         )
-        for source, target in (('server.crt', 'server.crt'), ('server.key', 'server.key'), ('company-ca.crt', 'server-ca.crt')):
-            copy(self.host, f'/root/{source}', node, f'/root/{target}')
+        for file in ('server.crt', 'server.key', 'company-ca.crt'):
+            copy(self.host, f'/root/{file}', node, f'/root/{file}')
 
 
 def install_certificates(nodes):
-    steps = manual('client-tls.md', "Using your company's CA")
+    steps = manual(*CERTIFICATE_STEPS)
     for node in nodes:
-        type_in(node, steps[1])
+        type_in(node, 'cp company-ca.crt server-ca.crt\n' + steps[1])
     for node in nodes:
         write(node, '/etc/patroni/tls-logins.yml', MEMBER_LOGINS)
         node.run('systemctl reload patroni')
@@ -79,16 +87,6 @@ def install_certificates(nodes):
         type_in(node, steps[3])
         write(node, '/etc/patroni/tls-server.yml', SERVER_CERTIFICATE)
         node.run('systemctl reload patroni')
-
-
-def restrict_access(node):
-    rules = manual('install.md', 'Restricting access with pg_hba')[1]
-    text, count = re.subn(r'(?m)^  pg_hba:\n( +- .*\n)+', textwrap.indent(rules, '  '), node.run('cat /etc/patroni/patroni.yml'))
-    expect(count == 1, 'patroni.yml has no pg_hba')
-    write(node, '/etc/patroni/patroni.yml', text)
-    preflight = 'runuser -u postgres -- patroni preflight /etc/patroni'
-    node.run(f'{preflight}; systemctl reload patroni')
-    shows(node, preflight, 'accepted by PostgreSQL')
 
 
 def serves(client, node, certificate):
@@ -116,7 +114,7 @@ def set_up_prometheus(host, node):
     until(lambda: type_in(host, steps[5]))
 
 
-def monitors(host, nodes, alert=None):
+def monitors(host, nodes, alert=None, is_firing=False):
     """Waits until Prometheus scrapes exactly these nodes, and has the alert or otherwise none, not even a pending one."""
 
     def query(expression):
@@ -125,12 +123,48 @@ def monitors(host, nodes, alert=None):
     def check():
         scraped = {row['metric']['instance'] for row in query('up{job="patroni"} == 1')}
         expect(scraped == {f'{node.address}:8008' for node in nodes}, f'Prometheus scrapes {scraped}')
+        rows = query('ALERTS{alertstate="firing"}' if is_firing else 'ALERTS')
         # The test itself changes the primary often.
-        alerts = {row['metric']['alertname'] for row in query('ALERTS')} - {'PatroniChangesPrimaryOften'}
+        alerts = {row['metric']['alertname'] for row in rows} - {'PatroniChangesPrimaryOften'}
         expect(alert in alerts if alert else not alerts, f'the alerts are {alerts}')
 
     until(check, 240)
     say(f'Prometheus scrapes {len(nodes)} members, with {alert or "no alert"}')
+
+
+def reports_pooler_metric(nodes: Sequence[Machine], value: int) -> None:
+    """The nodes have no HTTP client. The first request is for a REST API with TLS, and the second for one without."""
+    request = r"printf 'GET /metrics HTTP/1.0\r\n\r\n'"
+    for node in nodes:
+        command = (f'{request} | openssl s_client -quiet -connect {node.address}:8008 2> /dev/null'
+                   f' || {{ exec 3<> /dev/tcp/{node.address}/8008; {request} >&3; cat <&3; }}')  # fmt: skip
+        until(lambda node=node, command=command: node.run(f"({command}) | grep '^patroni_pooler_up{{.*}} {value}$'"))
+
+
+@contextlib.contextmanager
+def reports_stopped_poolers(nodes: Sequence[Machine]) -> Iterator[None]:
+    """Every PgBouncer is stopped while the block runs. Before that, one PgBouncer is stopped, and then one controller."""
+    first, last = nodes[0], nodes[-1]
+    reports_pooler_metric(nodes, 1)
+    for unit, words in (('pgbouncer', 'is not running'), ('patroni-pooler', 'would not follow a new primary')):
+        last.run(f'systemctl stop {unit}')
+        for command in ('why', 'ready'):
+            shows(first, f'patronictl {command}', f'PgBouncer on {last.name} {words}')
+        expect(first.attempt('patronictl ready')[0], f'the cluster is ready without {unit} on {last.name}')
+        reports_pooler_metric([last], 0)
+        reports_pooler_metric([first], 1)
+        last.run(f'systemctl start {unit}')
+    for node in nodes:
+        node.run('systemctl stop pgbouncer')
+    shows(first, 'patronictl why', 'Clients cannot connect through PgBouncer.')
+    say(f'with every PgBouncer stopped:\n{first.attempt("patronictl why")[1]}{first.attempt("patronictl ready")[1]}')
+    expect(first.attempt('patronictl ready')[0], 'the cluster is ready without any PgBouncer')
+    reports_pooler_metric(nodes, 0)
+    yield
+    for node in nodes:
+        node.run('systemctl start pgbouncer')
+    reports_pooler_metric(nodes, 1)
+    shows(first, 'patronictl why', 'Writes OK.')
 
 
 def spread(conninfo):
@@ -152,22 +186,33 @@ def rotate(node):
 
 
 def follow_checklist(page, nodes, app, company):
-    """Runs everything before the section on testing, and returns the application's connection string."""
+    """Creates the cluster, and returns the application's connection string."""
+    for node in nodes:
+        mount_backup_volume(node)
+        company.issue(node)
     page.section('Create the cluster')
     page.run(3, token=token_of(page.run(1, 2)))
     page.run(4)
-    for node in nodes:
-        company.issue(node)
-    install_certificates(nodes)
-    for node in nodes:
-        restrict_access(node)
+    say(nodes[0].run('pgbouncer --version').splitlines()[0])
     page.section('Connect the application')
-    page.run(1, 2)
-    expect(page.run(3).strip() == nodes[0].address, 'the query has not reached the primary')
-    conninfo = ' '.join(shlex.split(page.steps[page.heading, 3][1])[1].split()).replace('sslrootcert=', 'sslrootcert=/root/')
+    page.run(1)
+    expect(page.wait_for(2, '.', seconds=5).strip() == nodes[0].address, 'the query has not reached the primary')
+    conninfo = ' '.join(shlex.split(page.steps[page.heading, 2][1])[1].split()).replace('sslrootcert=', 'sslrootcert=/root/')
     app.run(f'psql "{conninfo}" -c "{TABLE}"')
-    set_up_prometheus(app, nodes[0])
     return conninfo
+
+
+def expect_no_python(nodes: Sequence[Machine]) -> None:
+    for node in nodes:
+        found = node.run("find / -xdev -name 'python*' ! -type d -executable")
+        expect(not found, f'{node.name} has Python: {found}')
+    say('no database node has Python')
+
+
+def routes_to(primary: Machine, nodes: Sequence[Machine], app: Machine, conninfo: str) -> None:
+    """A host list would hide a PgBouncer that accepts no connections."""
+    for node in nodes:
+        shows(app, f'psql "{conninfo} host={node.name}.example.com" -c "SELECT inet_server_addr()"', f' {primary.address} ')
 
 
 def roles_follow(leader, app, conninfo):
@@ -193,9 +238,9 @@ def renew_certificate(node, app, company):
     say('a certificate without its key does not reach PgBouncer')
     before = node.run('cat /var/lib/pooler/tls.ini')
     node.run('install -m 640 -g postgres /root/server.crt /etc/patroni/tls/')
-    shows(node, 'journalctl -u pooler', 'could not load the certificates')
+    shows(node, 'journalctl -u patroni-pooler', 'could not load the certificates')
     expect(node.run('cat /var/lib/pooler/tls.ini') == before, 'tls.ini has changed')
-    type_in(node, manual('client-tls.md', "Using your company's CA")[3] + 'systemctl reload patroni')
+    type_in(node, manual(*CERTIFICATE_STEPS)[3] + 'systemctl reload patroni')
     serves(app, node, '/root/server.crt')
 
 
@@ -209,10 +254,9 @@ def replace_pg1(site, survivors, app, company):
     nodes = [new, *survivors]
     page = Page('node-maintenance.md', nodes)
     page.section('Replacing a failed node')
-    page.wait_for(5, 'pg1', token=token_of(page.run(1, 2, 4)))
     company.issue(new)
-    install_certificates([new])
-    page.run(7)
+    token = token_of(page.run(1, 2, 4))
+    page.wait_for(5, 'PgBouncer is running', token=token, options='--server-cert server.crt --server-key server.key')
     page.wait_for(8, 'Ready')
     app.run(f"sed -i 's/10.0.0.1:/{new.address}:/' /etc/prometheus/prometheus.yml; systemctl reload prometheus")
     return nodes
@@ -222,11 +266,10 @@ def production(site):
     nodes = pg1, pg2, pg3 = [site.machine(f'pg{number}', number) for number in (1, 2, 3)]
     app = site.machine('app1', 20)
     company = Company(app)
-    for node in nodes:
-        mount_backup_volume(node)
     page = Page('production.md', [*nodes, app])
     with page:
         conninfo = follow_checklist(page, nodes, app, company)
+        set_up_prometheus(app, pg1)
         with Sessions(app, spread(conninfo)) as sessions:
             page.section('Test before you go live')
             with sessions.during('backup and restore test'):
@@ -259,14 +302,15 @@ def production(site):
             nodes = replace_pg1(site, [pg2, pg3], app, company)
         with Sessions(app, spread(conninfo)) as later:
             operate_after_replacement(nodes, app, sessions, later)
-            for node in nodes:
-                # A host list would hide a PgBouncer that accepts no connections.
-                reached = app.run(f'psql "{conninfo} host={node.name}.example.com" -Atc "SELECT inet_server_addr()"').strip()
-                expect(reached == nodes[0].address, f'the PgBouncer on {node.name} routes to {reached}')
+            routes_to(nodes[0], nodes, app, conninfo)
             for each in (sessions, later):
                 each.verify(healthy(nodes, nodes))
     nodes[0].run('patronictl backup && patronictl restore --verify')
+    with reports_stopped_poolers(nodes):
+        monitors(app, nodes, 'PatroniPoolerDown')
+        monitors(app, nodes, 'PatroniPoolerUnavailable', is_firing=True)
     monitors(app, nodes)
+    expect_no_python(nodes)
 
 
 def operate_after_replacement(nodes, app, sessions, later):
@@ -298,33 +342,104 @@ def follow_earlier_recipe(nodes):
         for name in ('pooler', 'pooler.ini', 'pooler.service', 'pgbouncer.ini'):
             write(node, f'/root/earlier/{name}', earlier(name))
         commands = ''.join(steps[number] for number in range(1, 6))
-        type_in(node, commands.replace(SETUP.removesuffix('/setup'), '/root/earlier'))
+        type_in(node, commands.replace(EXAMPLES, '/root/earlier'))
 
 
-def pooler_upgrade(site):
+def create_application(nodes: Sequence[Machine], app: Machine) -> str:
+    """Returns a connection string for a cluster that uses its own CA."""
+    leader = healthy(nodes)
+    sql(leader, "CREATE ROLE app LOGIN PASSWORD 'app'")
+    sql(leader, 'CREATE DATABASE app OWNER app')
+    leader.run(f'cd /; runuser -u postgres -- psql app -c "SET ROLE app; {TABLE}"')
+    healthy(nodes)
+    copy(leader, '/etc/patroni/tls/ca.crt', app, '/root/ca.crt')
+    hosts = ','.join(node.address for node in nodes)
+    return f'host={hosts} port=6432 user=app password=app sslmode=verify-full sslrootcert=/root/ca.crt {TIMEOUTS}'
+
+
+def main_process(node: Machine, unit: str) -> str:
+    return str(node.run(f'systemctl show --value -p MainPID {unit}')).strip()
+
+
+def upgrade_package(node: Machine, units: Sequence[str]) -> None:
+    """Installs the package, which must replace the processes of the units and leave PostgreSQL and PgBouncer running."""
+
+    def servers() -> tuple[str, str]:
+        return sql(node, 'SELECT pg_postmaster_start_time()'), main_process(node, 'pgbouncer')
+
+    before = servers()
+    node.run('apt-get install -y --reinstall --allow-downgrades /mnt/patroni-swift.deb')
+    for unit in units:
+        until(lambda unit=unit: node.run(f'test /proc/{main_process(node, unit)}/exe -ef /usr/bin/patroni'))
+    shows(node, 'patronictl ready', 'can tolerate the failure')
+    expect(servers() == before, f'PostgreSQL or PgBouncer was restarted on {node.name}')
+
+
+def upgrade_python_recipe(site: Site) -> None:
+    """Without --earlier-package, the agents run the current release from the start."""
+    nodes = pg1, pg2, pg3 = [site.machine(f'pg{number}', number) for number in (1, 2, 3)]
+    app = site.machine('app1', 20)
+    if site.options.earlier_package:
+        shutil.copy(site.options.earlier_package, site.shared / 'earlier.deb')
+        for node in nodes:
+            node.run('dpkg --purge patroni-swift; apt-get install -y --no-install-recommends /mnt/earlier.deb')
+    join = invitation(pg1.run('patroni init shop --yes --synchronous'))
+    pg2.run(join)
+    pg3.run(join)
+    conninfo = create_application(nodes, app)
+    call('git', '-C', PROJECT, 'archive', '-o', site.shared / 'recipe.tar', f'{PYTHON_RECIPE}:examples/pgbouncer')
+    for node in nodes:
+        node.run('apt-get install -y pgbouncer python3; tar -xf /mnt/recipe.tar -C /root; /root/setup')
+    with Sessions(app, spread(conninfo)) as sessions:
+        with sessions.during('package upgrade with the Python script'):
+            for node in reversed(nodes):
+                upgrade_package(node, ['patroni'])
+                node.run(f'readlink /proc/{main_process(node, "pooler")}/exe | grep python')
+        with sessions.during('switchover with the Python script'):
+            switch_over(nodes, pg2)
+        for changed, candidate in (([pg2], pg3), ([], pg2), ([pg1, pg3], pg1)):
+            with sessions.during(f'setup on {[node.name for node in changed]}, and a switchover to {candidate.name}'):
+                for node in changed:
+                    pgbouncer = main_process(node, 'pgbouncer')
+                    node.run(SETUP, loud=True)
+                    expect(main_process(node, 'pgbouncer') == pgbouncer, f'PgBouncer was restarted on {node.name}')
+                    node.run(f'test /proc/{main_process(node, "pooler")}/exe -ef /usr/bin/patroni; ! pgrep python')
+                switch_over(nodes, candidate)
+        with sessions.during('switchover without Python'):
+            for node in nodes:
+                node.run("apt-get purge -y 'python3*'")
+            expect_no_python(nodes)
+            switch_over(nodes, pg2)
+        with sessions.during('boot of pg3', disconnects=True):
+            pg3.die()
+            pg3.boot()
+            reports_pooler_metric(nodes, 1)
+        sessions.verify(healthy(nodes))
+
+
+def pooler_upgrade(site: Site) -> None:
+    upgrade_python_recipe(site)
+    site.clear()
+    upgrade_first_recipe(site)
+
+
+def upgrade_first_recipe(site):
     nodes, _ = cluster(site, 3, options='--synchronous --vip 10.0.0.10/24')
     pg1, pg2, pg3 = nodes
     app = site.machine('app1', 20)
-    sql(healthy(nodes), "CREATE ROLE app LOGIN PASSWORD 'app'")
-    sql(pg1, 'CREATE DATABASE app OWNER app')
-    healthy(nodes)
-    refuses(pg1, SETUP, 'is not installed')
+    conninfo = create_application(nodes, app)
+    refuses(pg1, f'{EXAMPLES}/setup', 'is not installed')
     follow_earlier_recipe(nodes)
-    copy(pg1, '/etc/patroni/tls/ca.crt', app, '/root/ca.crt')
-    login = 'port=6432 user=app password=app sslmode=verify-full sslrootcert=/root/ca.crt connect_timeout=5'
-    conninfo = f'host={",".join(node.address for node in nodes)} {login}'
-    app.run(f'psql "{conninfo}" -c "{TABLE}"')
     with Sessions(app, spread(conninfo)) as sessions:
         with sessions.during('switchover with the earlier recipe'):
             switch_over(nodes, pg2)
         with sessions.during('the current pooler with the earlier settings'):
             for node in nodes:
-                node.run(f'install {SETUP.replace("setup", "pooler")} /usr/local/bin; systemctl restart pooler')
+                node.run(f'install {EXAMPLES}/pooler /usr/local/bin; systemctl restart pooler')
             switch_over(nodes, pg3)
         refuses(pg1, SETUP, 'has been edited')
-        refuses(pg1, f'echo "postgresql: {{before_stop: /bin/true}}" > /etc/patroni/own.yml; {SETUP}', 'already sets before_stop')
         with sessions.during('setup --replace on one node, a switchover, and setup on the others'):
-            pg1.run(f'rm /etc/patroni/own.yml; {SETUP} --replace')
+            pg1.run(f'{EXAMPLES}/setup --replace')
             switch_over(nodes, pg1)
             for node in nodes:
                 expect('through the virtual IP' in node.run(f'{SETUP} --replace', loud=True), 'setup does not warn')
@@ -336,7 +451,7 @@ def pooler_upgrade(site):
                 serves(app, node, '/etc/patroni/tls/member.pem')
             copy(pg1, '/etc/patroni/tls/ca.crt', app, '/root/ca.crt')
         with (
-            Sessions(app, [f'host=10.0.0.10 {login}'] * 9) as moved,
+            Sessions(app, [f'{conninfo} host=10.0.0.10'] * 9) as moved,
             moved.during('switchover, through the virtual IP', disconnects=True),
             sessions.during('the same switchover, with a host list'),
         ):
@@ -398,19 +513,16 @@ def isolate_from_peers(node: Machine, nodes: list[Machine], app: Machine, connin
 def leave(node: Machine, app: Machine, conninfo: str) -> None:
     with Sessions(app, spread(conninfo)) as sessions, sessions.during(f'{node.name} leaves', disconnects=True):
         node.run('patroni leave --yes')
-        until(lambda: expect(node.attempt('systemctl is-active pgbouncer')[0], 'PgBouncer is still running'), 80)
+        states = node.attempt('systemctl is-active pgbouncer patroni-pooler')[1].split()
+        expect('active' not in states, f'PgBouncer or its controller is still running: {states}')
 
 
 def pooler_outages(site: Site) -> None:
     nodes, _ = cluster(site, 3)
     app = site.machine('app1', 20)
-    sql(healthy(nodes), "CREATE ROLE app LOGIN PASSWORD 'app'")
-    sql(nodes[0], 'CREATE DATABASE app OWNER app')
+    conninfo = create_application(nodes, app)
     for node in nodes:
-        node.run(f'apt-get install -y pgbouncer python3; {SETUP}')
-    conninfo = f'host={",".join(node.address for node in nodes)} port=6432 user=app password=app connect_timeout=3 tcp_user_timeout=10000'
-    conninfo += ' keepalives_idle=4 keepalives_interval=2 keepalives_count=3'
-    app.run(f'psql "{conninfo}" -c "{TABLE}"')
+        node.run(f'apt-get install -y pgbouncer; {SETUP}')
     with Sessions(app, spread(conninfo)) as sessions:
         boot_all(nodes, sessions)
     leader = wait_for_poolers(nodes)

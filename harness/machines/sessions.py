@@ -75,7 +75,10 @@ class Sessions:
 
     @contextlib.contextmanager
     def during(self, event, disconnects=False):
-        """Fails if a session gets an error in the block, or with `disconnects` if none does. All must write afterwards."""
+        """Fails if a session gets an error in the block, or with `disconnects` if none does. None permits both.
+
+        All sessions must write afterwards.
+        """
         self.wait_for_commits()
         before = [session.errors for session in self.all]
         for session in self.all:
@@ -86,7 +89,7 @@ class Sessions:
         failed = sum(session.errors > errors for session, errors in zip(self.all, before))
         delay = max(session.longest_delay for session in self.all)
         say(f'{event}: {failed} of {len(self.all)} sessions had an error, longest delay {delay:.1f} s')
-        expect(bool(failed) == disconnects, f'{event}: {failed} sessions had an error: {self.messages()}')
+        expect(disconnects in (None, bool(failed)), f'{event}: {failed} sessions had an error: {self.messages()}')
 
     def verify(self, primary):
         """Reads the table through the primary's Unix socket, so that the result does not depend on a pooler."""

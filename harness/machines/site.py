@@ -94,7 +94,8 @@ class Machine:
         call('ip', '-n', self.network, 'link', 'set', 'eth0', 'address', hardware, 'up')
         self.group.mkdir()
         variables = dict(os.environ, NAME=self.name, DISK=str(self.disk), LOWER=':'.join(map(str, self.layers)),
-                         SHARED=str(self.site.shared), VOLUME=str(self.site.volume), RUNTIME=self.site.runtime)
+                         SHARED=str(self.site.shared), VOLUME=str(self.site.volume),
+                         RUNTIME=f'{self.site.runtime} {self.site.options.pgbouncer or ""}')
         self.process = subprocess.Popen(
             ['sh', '-c', 'echo $$ > "$0" && exec "$@"', self.group / 'cgroup.procs', 'nsenter', f'--net=/run/netns/{self.network}',
              'unshare', '--mount', '--pid', '--uts', '--ipc', '--cgroup', '--fork', '--kill-child', 'bash', '-c', BOOT],
@@ -285,11 +286,16 @@ class Site:
         machine = Machine(self, name, number, list(self.layers), bridge)
         self.machines.append(machine)
         machine.boot()
+        if self.options.pgbouncer and name != 'debian':
+            # Debian 12's package still provides the unit and the default configuration.
+            machine.run('dpkg-divert --no-rename /usr/sbin/pgbouncer;'
+                        f' ln -s {self.options.pgbouncer}/usr/sbin/pgbouncer /usr/sbin/pgbouncer')
         return machine
 
     def tell_logs(self):
         for machine in self.machines:
-            units = ('patroni', 'patroni@15-main', 'patroni-etcd', 'patroni-care', 'patroni-door', 'patroni-vip', 'pooler', 'pgbouncer')
+            units = ('patroni', 'patroni@15-main', 'patroni-etcd', 'patroni-care', 'patroni-door', 'patroni-vip',
+                     'patroni-pooler', 'pooler', 'pgbouncer')
             for unit in units if machine.process else ():
                 if lines := machine.attempt(f'journalctl -q -n 12 -o cat -u {unit} | cut -c -240')[1]:
                     print(f'--- {machine.name}, {unit}\n{lines}', flush=True)

@@ -37,8 +37,8 @@ class ApplicationHost:
         for command in ('link set lo up', 'link set eth0 address 02:00:00:00:00:f0 up', 'address add 10.0.0.240/24 dev eth0',
                         'address add fd00::240/64 dev eth0 nodad'):
             self.ip(command)
-        self._ca = self._work / 'app-ca.crt'
-        self._ca.write_text(primary.run('cat /etc/patroni/tls/ca.crt'))
+        self.ca = self._work / 'app-ca.crt'
+        self.ca.write_text(primary.run('cat /etc/patroni/tls/ca.crt'))
         self._primary, self.writers = primary, dict[str, Writer]()
 
     def ip(self, command: str) -> None:
@@ -50,7 +50,7 @@ class ApplicationHost:
         for node in more:
             text = text.replace('    server pg1', f'    server {node.name} {node.address}:5432 check\n    server pg1')
         path = self._work / 'haproxy.cfg'
-        path.write_text(text.replace('#TLS ', '').replace('/etc/haproxy/patroni-ca.crt', str(self._ca)))
+        path.write_text(text.replace('#TLS ', '').replace('/etc/haproxy/patroni-ca.crt', str(self.ca)))
         program = shutil.which('haproxy') or '/usr/sbin/haproxy'
         process = subprocess.Popen(['nsenter', f'--net=/run/netns/{self.namespace}', program, '-db', '-q', '-f', path])
         self._cleanup.callback(process.wait)
@@ -61,14 +61,18 @@ class ApplicationHost:
         sql(self._primary, f"CREATE ROLE {name} LOGIN PASSWORD '{name}';"
                            f' CREATE SCHEMA AUTHORIZATION {name} CREATE TABLE rows (id integer PRIMARY KEY)')
         session = LibpqSession(f'{target} user={name} password={name} dbname=postgres sslmode=verify-full'
-                               f' sslrootcert={self._ca} options=-cclient_min_messages=error {TIMEOUTS}')
-        self.writers[name] = Writer(session.execute, 0.01, 0.02, session.close)
+                               f' sslrootcert={self.ca} options=-cclient_min_messages=error {TIMEOUTS}')
+        self.add_writer(name, Writer(session.execute, 0.01, 0.02, session.close))
+
+    def add_writer(self, name: str, writer: Writer) -> None:
+        """Start a writer whose rows are in the schema `name`."""
+        self.writers[name] = writer
         # A thread inherits the network namespace of the thread that starts it.
         with open('/proc/thread-self/ns/net') as own, open(f'/run/netns/{self.namespace}') as other:
             expect(_libc.setns(other.fileno(), 0) == 0, 'could not enter the network namespace')
-            self.writers[name].start()
+            writer.start()
             expect(_libc.setns(own.fileno(), 0) == 0, 'could not leave the network namespace')
-        self._cleanup.callback(self.writers[name].stop)
+        self._cleanup.callback(writer.stop)
 
     def wait_for_commits(self) -> None:
         start = time.monotonic()
