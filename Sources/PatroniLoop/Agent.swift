@@ -56,6 +56,7 @@ package actor Agent {
             loop.status.statusBoard.recordCycleStart(at: start)
             switch await loop.cycle.haCycle.run() {
             case .completed(let delay):
+                control.shutdownDelay.requestShutdownIfPodWasDeletedDuringStart()
                 await control.requestExecutor.handlePending()
                 await control.scheduler.waitForNextCycle(lastStart: start, delay: delay)
                 try await control.startup.retryStateOfInaccessibleDirectory()

@@ -41,6 +41,20 @@ extension IntegrationTests {
             }
         }
 
+        @Test func `an agent that starts in a terminating pod exits without a signal`() async throws {
+            try await TestCluster.withTestAPI(InKubernetes.Lock.configmaps.options) { cluster, api in
+                _ = try await cluster.waitForLeader()
+                let replica = try #require(try await cluster.replicas().first)
+                try await replica.stop()
+                let deletion: JSON = ["deletionTimestamp": "2100-01-01T00:00:00Z", "deletionGracePeriodSeconds": 120]
+                try api.patch("pods", replica.name, ["metadata": deletion])
+                try replica.start()
+                try await eventually("the agent has exited") { !replica.isAgentRunning }
+                let log = try await Shell.check("cat \(replica.logFile)")
+                #expect(log.contains("the pod is being deleted"))
+            }
+        }
+
         @Test func `PostgreSQL stops within a short grace period, although the API server hangs`() async throws {
             try await TestCluster.withTestAPI(InKubernetes.Lock.configmaps.options) { cluster, api in
                 _ = try await cluster.waitForLeader()

@@ -9,6 +9,7 @@ import PatroniSupport
 
 final class ShutdownDelay {
     private var isWaiting = false
+    private var hasSeenOwnPod = false
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
@@ -39,6 +40,15 @@ final class ShutdownDelay {
             await waitWhileNeeded(in: pod)
             if !requests.isShuttingDown { requests.requestShutdown() }
         }
+    }
+
+    /// Call it after each cycle. The kubelet sends SIGTERM only once, and a container that is still starting ignores it.
+    func requestShutdownIfPodWasDeletedDuringStart(isolation: isolated any Actor = #isolation) {
+        guard !hasSeenOwnPod, let me = cluster.current?.member(config.memberName) else { return }
+        hasSeenOwnPod = true
+        guard me.isPodTerminating, !isWaiting else { return }
+        log.info("shutting down, because the pod is being deleted")
+        requestShutdown()
     }
 
     private func waitWhileNeeded(in pod: MemberPod) async {
