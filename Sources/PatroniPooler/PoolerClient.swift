@@ -85,7 +85,8 @@ package struct PoolerClient: Sendable {
         let isServing = known.contains { $1.outage == nil }
         let advice =
             settings.member == nil
-            ? "Check the log of PgBouncer and its controller." : "Check \"journalctl -u patroni-pooler -u pgbouncer\"."
+            ? "Check the log of PgBouncer and its controller."
+            : "Check \"journalctl -u patroni-pooler -u pgbouncer\". If PgBouncer hangs, run \"systemctl kill -s KILL pgbouncer\"."
         var problems = known.flatMap { place, status in
             ([status.outage].compactMap(\.self) + status.faults).enumerated().map { index, text in
                 ClusterProblem(

@@ -78,6 +78,29 @@ import Testing
         )
     }
 
+    private final class FailedPoolerAPI: RequestHandler {
+        func immediateResponse(to request: ServerRequest) -> ServerResponse? { nil }
+        func respond(_ request: ServerRequest) async -> ServerResponse {
+            let problems = [
+                ClusterProblem(.pooler, message: "PgBouncer on beta would not follow.", advice: "Check it."),
+                ClusterProblem(.serverCertificate, message: "Another problem.", advice: "Check it."),
+            ]
+            return .text(200, JSON.object(["problems": .array(problems.map(\.json))]).text())
+        }
+    }
+
+    @Test func `a switchover warns of a failed pooler`() async throws {
+        let port = TestPorts.next()
+        let cluster = try await ClusterOnPaper(apiPort: port)
+        let server = HTTPServer(handler: FailedPoolerAPI(), log: Logger(label: "test"))
+        try await server.apply(ServerOptions(listen: Endpoint(host: "127.0.0.1", port: port)))
+        let run = await cluster.run(["switchover", "--candidate", "beta", "--force"], typing: [])
+        await server.stop(by: SystemClock().now + .seconds(2))
+        await cluster.remove()
+        #expect(run.complaints.contains("WARNING: PgBouncer on beta would not follow."), "\(run.complaints)")
+        #expect(!run.complaints.contains("Another problem"))
+    }
+
     @Test func `a forced switchover warns on standard error and continues`() async throws {
         let port = TestPorts.next()
         let cluster = try await ClusterOnPaper(apiPort: port)

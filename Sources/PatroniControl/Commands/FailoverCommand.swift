@@ -5,6 +5,7 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniDiagnostics
 import PatroniHA
+import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
@@ -71,7 +72,8 @@ struct SwitchoverCommand: ChangeCommand {
                 HINT: Use --candidate instead.
                 """)
         }
-        for finding in await session.handoverWarnings(for: handover.order, in: view.cluster, view.settings) {
+        let warnings = await session.handoverWarnings(for: handover.order, in: view.cluster, view.settings)
+        for finding in await warnings + session.poolerWarnings(in: view.cluster) {
             session.terminal.printError("WARNING: \(finding.multilineText)")
         }
         handover.schedule = try await dialogue.schedule(from: scheduled) {
@@ -105,5 +107,13 @@ extension ControlSession {
             await self.fetchJSON("why", from: $0, within: .seconds(2))
         }
         .warnings
+    }
+
+    /// A PgBouncer whose controller has failed keeps routing its clients to the former primary.
+    fileprivate func poolerWarnings(in cluster: Cluster) async -> [Finding] {
+        let members = cluster.members.filter { $0.upgradeProtocolVersion != nil }
+        let pages = await members.queryAll { await self.fetchJSON("why", from: $0, within: .seconds(2)) }
+        return members.flatMap { MemberHealth(page: pages[$0.name] ?? nil)?.problems ?? [] }
+            .filter { $0.code == .pooler }.map { Finding(.notice, $0.message, hint: $0.advice) }
     }
 }

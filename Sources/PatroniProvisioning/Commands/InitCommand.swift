@@ -150,7 +150,7 @@ struct InitCommand: NodeCommand {
             let entry = try await TokenCommand.issueTokenAndStartJoinService(
                 on: host, reusing: TokenFile(host: host).validTokens.last)
             host.printLine(
-                "    \(TokenCommand.joinCommandLine(node, entry.token))\n\nThe token is valid until \(TokenCommand.formatted(entry.ends))."
+                "    \(TokenCommand.joinCommandLine(node, entry.token))\n\n\(TokenCommand.notes(on: entry, host.layout))"
             )
             host.printLine(Self.connectionHelp(try LocalMember(host).settings, host.layout))
             if pooler {

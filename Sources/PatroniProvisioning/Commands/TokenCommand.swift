@@ -62,7 +62,7 @@ struct TokenCommand: NodeCommand {
             try await NodeMembership(host: host, node: node).requireNotRemoved()
             let entry = try await Self.issueTokenAndStartJoinService(on: host, lifetime: validFor)
             host.printLine(Self.joinCommandLine(node, entry.token))
-            Output.printError("The token is valid until \(Self.formatted(entry.ends)).")
+            Output.printError(Self.notes(on: entry, host.layout))
         }
     }
 
@@ -93,6 +93,13 @@ struct TokenCommand: NodeCommand {
 
     static func joinCommandLine(_ node: NodeRecord, _ token: JoinToken) -> String {
         "patroni join \(node.address) --token \(token)"
+    }
+
+    /// The text that follows the command line.
+    static func notes(on entry: TokenFile.Entry, _ layout: NodeLayout) -> String {
+        let validity = "The token is valid until \(formatted(entry.ends))."
+        guard (try? OwnedFile.read(layout.serverCACertificate)) != nil else { return validity }
+        return "On a database node, add its certificate from your CA: --server-cert FILE --server-key FILE\n\(validity)"
     }
 
     static func formatted(_ time: WallTime) -> String {
