@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart a2093fb2f620cf2a
+# Rendered by scripts/render-charts from chart 13f63a32c199107e
 ---
 # Source: patroni/templates/policies.yaml
 apiVersion: networking.k8s.io/v1
@@ -695,6 +695,7 @@ spec:
       resources:
         requests:
           storage: "100Gi"
+
 ---
 # Source: patroni/templates/tls.yaml
 apiVersion: cert-manager.io/v1

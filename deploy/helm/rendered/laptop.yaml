@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart a2093fb2f620cf2a
+# Rendered by scripts/render-charts from chart 13f63a32c199107e
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1

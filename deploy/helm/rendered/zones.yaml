@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart a2093fb2f620cf2a
+# Rendered by scripts/render-charts from chart 13f63a32c199107e
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -518,6 +518,7 @@ spec:
       resources:
         requests:
           storage: "5Gi"
+
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the

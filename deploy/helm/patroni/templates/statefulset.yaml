@@ -9,7 +9,7 @@
 {{- fail "cannot change `store` for a running cluster, because its members would no longer see each other. Remove `store` from the values to keep the current setting" }}
 {{- end }}
 {{- $labels := include "patroni.roleLabels" . | fromJson }}
-{{- if lt (int .Values.replicas) (int $existing.replicas) }}{{- include "patroni.requireRemainingMember" . }}{{- end }}
+{{- include "patroni.refuseHarmfulChange" . }}
 {{- $hasSidecar := and .Values.pgbouncer.enabled (eq .Values.pgbouncer.mode "sidecar") }}
 {{- $wal := .Values.storage.wal }}
 {{- if and $wal.enabled (not .Values.storage.persistent) }}
@@ -274,18 +274,3 @@ spec:
           storage: {{ $wal.size | quote }}
   {{- end }}
   {{- end }}
-
-{{- /* The members that leave can wait for a successor only during their grace period. */}}
-{{- define "patroni.requireRemainingMember" -}}
-{{- $isReady := dict -}}
-{{- range $pod := include "patroni.existing.memberPods" . | fromJsonArray -}}
-{{- range dig "status" "conditions" list $pod -}}
-{{- if and (eq .type "Ready") (eq .status "True") -}}
-{{- $_ := set $isReady (lt (regexFind "[0-9]+$" $pod.metadata.name | int) (int $.Values.replicas) | ternary "staying" "leaving") true -}}
-{{- end -}}
-{{- end -}}
-{{- end -}}
-{{- if and $isReady.leaving (not $isReady.staying) (gt (int .Values.replicas) 0) -}}
-{{- printf "cannot scale down to %d, because none of the pods that would remain is ready, and the cluster would have no leader. HINT: Wait until the pod %s-0 is ready." (int .Values.replicas) (include "patroni.scope" .) | fail -}}
-{{- end -}}
-{{- end -}}
