@@ -21,9 +21,17 @@ package struct PgBouncer: Sendable {
         )
     }
 
-    func version() async throws(ConsoleError) -> String {
+    /// Returns the longest time that a client has waited in a pool without any server connection.
+    static func longestWaitWithoutServer(in pools: [Console.Row]) -> Duration {
+        let unconnected = pools.filter { pool in
+            ["sv_active", "sv_idle", "sv_used", "sv_tested"].allSatisfy { pool[$0] == "0" }
+        }
+        return .seconds(unconnected.compactMap { $0["maxwait"].flatMap { Int($0) } }.max() ?? 0)
+    }
+
+    func versionAndPools() async throws(ConsoleError) -> (version: String, pools: [Console.Row]) {
         try await Console.session(at: socket, lifetime: .seconds(2)) { console throws(ConsoleError) in
-            try await console.run("SHOW VERSION").first?["version"] ?? ""
+            (try await console.run("SHOW VERSION").first?["version"] ?? "", try await console.run("SHOW POOLS"))
         }
     }
 

@@ -15,6 +15,8 @@ package actor PoolerController {
     private static let tickInterval = Duration.milliseconds(300)
     /// A shorter fault is not reported, because every failover and restart causes some.
     private static let reportingDelay = Duration.seconds(10)
+    /// Longer than the `server_connect_timeout` that the setup writes.
+    private static let loginTime = Duration.seconds(3)
 
     private let settings: PoolerSettings
     private let files: StateFiles
@@ -247,7 +249,8 @@ package actor PoolerController {
     private func status() async -> PoolerStatus {
         if case .stopped(let reason) = route { return PoolerStatus(outage: "is stopped, because \(reason)") }
         let version: String
-        do throws(ConsoleError) { version = try await pgBouncer.version() } catch {
+        let pools: [Console.Row]
+        do throws(ConsoleError) { (version, pools) = try await pgBouncer.versionAndPools() } catch {
             return PoolerStatus(outage: error.isNotRunning ? "is not running" : "is not responding: \(error)")
         }
         var status = PoolerStatus()
@@ -257,6 +260,12 @@ package actor PoolerController {
             } else {
                 status.outage = "cannot serve clients, because its controller finds no primary"
             }
+        }
+        if case .serving(let server) = route, let resumedAt = await applier.resumedAt,
+            min(time.now - resumedAt, PgBouncer.longestWaitWithoutServer(in: pools)) >= Self.loginTime
+        {
+            status.faults.append(
+                "has waiting clients, because it cannot log in to \(server). Its log file has the cause")
         }
         for (activity, failure) in failures.sorted(by: { $0.key < $1.key })
         where time.now - failure.since > Self.reportingDelay {

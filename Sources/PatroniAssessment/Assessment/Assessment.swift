@@ -82,7 +82,7 @@ package struct Assessment: Sendable {
         let removed = ((settings.removedMembers ?? []) + [name]).map(\.text).joined(separator: ",")
         let removal =
             settings.chartMembers != nil
-            ? "delete its pod and its volume, or lower the chart value \"replicas\""
+            ? "lower the chart value \"replicas\", or, if its node or volume is lost, delete its pod and its volume claim"
             : etcdReports.isEmpty
                 ? "run \"patronictl edit-config -s removed_members=\(removed)\"" : "run \"patroni remove \(name)\""
         let length = since.map { (facts.observedAt - $0).roundedDescription }
