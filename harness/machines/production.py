@@ -151,7 +151,8 @@ def reports_stopped_poolers(nodes: Sequence[Machine]) -> Iterator[None]:
         for command in ('why', 'ready'):
             shows(first, f'patronictl {command}', f'PgBouncer on {last.name} {words}')
         expect(first.attempt('patronictl ready')[0], f'the cluster is ready without {unit} on {last.name}')
-        reports_pooler_metric([last], 0)
+        # Without its controller, PgBouncer still serves clients.
+        reports_pooler_metric([last], int(unit != 'pgbouncer'))
         reports_pooler_metric([first], 1)
         last.run(f'systemctl start {unit}')
     for node in nodes:
