@@ -33,6 +33,8 @@ actor LocalServerMirror {
     /// Nil until the server has been queried. The inner value is nil for a server without TLS.
     private var serverFiles: ServerTLSFiles??
     private var loadedCertificate: String?
+    /// The contents of the certificate and the CAs that `verifyCertificate()` has last accepted.
+    private var verifiedTexts: [String] = []
 
     init(_ settings: PoolerSettings, time: any TimeSource) {
         (self.settings, files, self.time) = (settings, StateFiles(settings), time)
@@ -81,6 +83,28 @@ actor LocalServerMirror {
         let isRenewed = exchange(&loadedCertificate, with: certificate).map { $0 != certificate } == true
         return try await update(files.tls, tlsSettings(serverFiles, verifies: !authorities.isEmpty)) || hasChanged
             || isRenewed
+    }
+
+    /// Throws if no PgBouncer could connect to this server, were it the primary. All of them trust the same CAs.
+    func verifyCertificate() async throws(MirrorError) {
+        guard let path = serverFiles??.certificate else { return }
+        let texts = await offPool { [settings] in
+            [FilePath(path), settings.caFile, settings.serverCAFile].compactMap {
+                $0.flatMap { try? FileReading.text($0) }
+            }
+        }
+        guard texts.count > 1, texts != verifiedTexts else { return }
+        let command = ["openssl", "verify", "-no-CApath", "-CAfile", files.trustedCAs.string, "-untrusted", path, path]
+        if let result = try? await ProgramRun(command).result(by: time.now + .seconds(5)),
+            result.termination == .exited(2)
+        {
+            throw MirrorError(
+                description: """
+                    "\(path)" has expired, lacks an intermediate certificate, or is not from a trusted CA, so PgBouncer \
+                    cannot connect to this node while it is the primary
+                    """)
+        }
+        verifiedTexts = texts
     }
 
     /// Without `ca` or `agent`, the file is from a release that offered no TLS in that case, so clients might not use it.

@@ -21,12 +21,13 @@ package struct PgBouncer: Sendable {
         )
     }
 
-    /// Returns the longest time that a client has waited in a pool without any server connection.
+    /// Returns whether a row of `SHOW POOLS` has no established server connection.
+    static func lacksServer(_ pool: Console.Row) -> Bool {
+        ["sv_active", "sv_idle", "sv_used", "sv_tested"].allSatisfy { pool[$0] == "0" }
+    }
+
     static func longestWaitWithoutServer(in pools: [Console.Row]) -> Duration {
-        let unconnected = pools.filter { pool in
-            ["sv_active", "sv_idle", "sv_used", "sv_tested"].allSatisfy { pool[$0] == "0" }
-        }
-        return .seconds(unconnected.compactMap { $0["maxwait"].flatMap { Int($0) } }.max() ?? 0)
+        .seconds(pools.filter(lacksServer).compactMap { $0["maxwait"].flatMap { Int($0) } }.max() ?? 0)
     }
 
     func versionAndPools() async throws(ConsoleError) -> (version: String, pools: [Console.Row]) {

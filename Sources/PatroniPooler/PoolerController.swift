@@ -208,6 +208,9 @@ package actor PoolerController {
             await attempt("load the certificates") { () throws(MirrorError) in
                 if try await mirror.copyTLS() { needsReload = true }
             }
+            await attempt("verify the server certificate") { () throws(MirrorError) in
+                try await mirror.verifyCertificate()
+            }
             record { $0.recordLocalServer(isRunning: isRunning, at: $1) }
             if case .stopped = route, let last = await offPool({ [files] in files.readTarget() }) {
                 record { routing, _ in routing.replaceLastTarget(with: last) }
@@ -264,8 +267,8 @@ package actor PoolerController {
         if case .serving(let server) = route, let resumedAt = await applier.resumedAt,
             min(time.now - resumedAt, PgBouncer.longestWaitWithoutServer(in: pools)) >= Self.loginTime
         {
-            status.faults.append(
-                "has waiting clients, because it cannot log in to \(server). Its log file has the cause")
+            let text = "has waiting clients, because it cannot log in to \(server). Its log file has the cause"
+            if pools.allSatisfy(PgBouncer.lacksServer) { status.outage = text } else { status.faults.append(text) }
         }
         for (activity, failure) in failures.sorted(by: { $0.key < $1.key })
         where time.now - failure.since > Self.reportingDelay {

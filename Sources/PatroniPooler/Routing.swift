@@ -52,6 +52,7 @@ struct Routing: Sendable {
     /// Nil if no member has confirmed the target since the start, or since the last pause timed out.
     private var confirmation: Candidate?
     private var isTargetReachable: Bool?
+    private var targetReachableSince: Moment?
     private var pause: Pause?
     private var stopReason: String?
     private var reports: [Endpoint: (report: ServerReport, at: Moment)] = [:]
@@ -80,7 +81,7 @@ struct Routing: Sendable {
     /// Records the result of a connection attempt. A connection that the server has closed counts as a failed one.
     mutating func recordConnection(to server: Endpoint, isOpen: Bool, at now: Moment) {
         guard server == target else { return }
-        isTargetReachable = isOpen
+        if exchange(&isTargetReachable, with: isOpen) != isOpen { targetReachableSince = isOpen ? now : nil }
         // Without a pause, PgBouncer would return errors until it reaches a server again.
         if !isOpen, confirmation != nil { beginPause(at: now, lastingAtLeast: Self.reportDelay) }
     }
@@ -168,10 +169,13 @@ struct Routing: Sendable {
             ? "no member reports a primary, and \(target.host) is a replica" : nil
     }
 
-    /// PostgreSQL can be a working primary without its agent.
+    /// PostgreSQL can be a working primary without its agent. A server that has just started might instead be a replica
+    /// that its agent has not reported yet.
     private mutating func judgeUnconfirmedTarget() {
         if let unusableTargetReason { return stopReason = unusableTargetReason }
-        let report = target.flatMap { reports[$0]?.report }
-        if isTargetReachable == true, report == .noAgent || report == .primaryWithoutLock { stopReason = nil }
+        guard isTargetReachable == true, let since = targetReachableSince, let entry = target.flatMap({ reports[$0] }),
+            entry.at - since >= Self.reportLifetime
+        else { return }
+        if entry.report == .noAgent || entry.report == .primaryWithoutLock { stopReason = nil }
     }
 }

@@ -89,6 +89,17 @@ import Testing
         routing.recordLocalServer(isRunning: true, at: now)
         let withReplica = isStopped(after: 1, [first: .replica])
         #expect(withoutLocalServer && withReplica)
+        #expect(route(after: 2, [first: .noAgent]) == .serving(first))
+    }
+
+    @Test mutating func `a report from before the server started does not show that it has no agent`() {
+        routing = Routing(settings, target: first, isStopped: true, at: now)
+        routing.recordLocalServer(isRunning: true, at: now)
+        routing.recordConnection(to: first, isOpen: false, at: now)
+        _ = route(after: 20, [first: .noAgent])
+        routing.recordConnection(to: first, isOpen: true, at: now)
+        let results = [isStopped(after: 0.1), isStopped(after: 1, [first: .noAgent]), isStopped(after: 5)]
+        #expect(results == [true, true, true])
         #expect(route([first: .noAgent]) == .serving(first))
     }
 

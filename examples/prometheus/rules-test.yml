@@ -342,9 +342,9 @@ tests:
     alertname: PatroniPoolerDown
     exp_alerts:
     - exp_labels: {severity: warning, scope: shop, name: pg1}
-      exp_annotations: {summary: 'pg1 in shop reports that PgBouncer or its controller is down'}
+      exp_annotations: {summary: 'pg1 in shop reports that PgBouncer is down'}
     - exp_labels: {severity: warning, scope: billing, name: pg2}
-      exp_annotations: {summary: 'pg2 in billing reports that PgBouncer or its controller is down'}
+      exp_annotations: {summary: 'pg2 in billing reports that PgBouncer is down'}
 - name: problems from the catalogue, and a volume that fills up
   interval: 1m
   input_series:

@@ -113,7 +113,7 @@ groups:
     expr: max by (scope, name) (patroni_pooler_up) == 0
     for: 5m
     labels: {severity: warning}
-    annotations: {summary: '{{ $labels.name }} in {{ $labels.scope }} reports that PgBouncer or its controller is down'}
+    annotations: {summary: '{{ $labels.name }} in {{ $labels.scope }} reports that PgBouncer is down'}
   - alert: PatroniProblem
     # This covers the codes in docs/problems.md, including those of later releases.
     expr: max by (scope, code, level, member) (patroni_problem unless on (level) label_replace(vector(1), "level", "info", "", "")

@@ -11,7 +11,7 @@ extension Metrics {
         guard let pooler else { return "" }
         var page = Page(snapshot)
         page.gauge(
-            "patroni_pooler_up", "Value is 1 if PgBouncer and its controller serve clients, 0 otherwise.",
+            "patroni_pooler_up", "Value is 1 if PgBouncer serves clients, 0 otherwise.",
             pooler.isServing)
         return page.text
     }

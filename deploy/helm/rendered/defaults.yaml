@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 13f63a32c199107e
+# Rendered by scripts/render-charts from chart 3cffa1a84768c021
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.

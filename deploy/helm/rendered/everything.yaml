@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 13f63a32c199107e
+# Rendered by scripts/render-charts from chart 3cffa1a84768c021
 ---
 # Source: patroni/templates/policies.yaml
 apiVersion: networking.k8s.io/v1
@@ -879,7 +879,7 @@ spec:
       expr: max by (scope, name) (patroni_pooler_up{namespace="databases",scope="batman"}) == 0
       for: 5m
       labels: {severity: warning, scope: "batman"}
-      annotations: {summary: '{{ $labels.name }} in batman reports that PgBouncer or its controller is down'}
+      annotations: {summary: '{{ $labels.name }} in batman reports that PgBouncer is down'}
     - alert: PatroniProblem
       expr: max by (scope, code, level, member) (patroni_problem{namespace="databases",scope="batman"} unless on (level) label_replace(vector(1), "level", "info", "", "")
         unless on (code) label_replace(vector(1), "code", "member-missing", "", ""))

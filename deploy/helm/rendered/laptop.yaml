@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 13f63a32c199107e
+# Rendered by scripts/render-charts from chart 3cffa1a84768c021
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1

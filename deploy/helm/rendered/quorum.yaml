@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 13f63a32c199107e
+# Rendered by scripts/render-charts from chart 3cffa1a84768c021
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -749,7 +749,7 @@ spec:
       expr: max by (scope, name) (patroni_pooler_up{namespace="databases",scope="demo"}) == 0
       for: 5m
       labels: {severity: warning, scope: "demo"}
-      annotations: {summary: '{{ $labels.name }} in demo reports that PgBouncer or its controller is down'}
+      annotations: {summary: '{{ $labels.name }} in demo reports that PgBouncer is down'}
     - alert: PatroniProblem
       expr: max by (scope, code, level, member) (patroni_problem{namespace="databases",scope="demo"} unless on (level) label_replace(vector(1), "level", "info", "", "")
         unless on (code) label_replace(vector(1), "code", "member-missing", "", ""))

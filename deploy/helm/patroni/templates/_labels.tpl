@@ -8,6 +8,9 @@ the Services keep their selectors, `isDeferred` is true, and the Job of switch-l
 {{- if not (hasKey .Values "_roleLabels") -}}
 {{- $scope := include "patroni.scope" . -}}
 {{- $wanted := dict "leader" .Values.leaderLabelValue "follower" .Values.followerLabelValue -}}
+{{- if and (eq $wanted.leader $wanted.follower) (eq (include "patroni.store" .) "configmaps") -}}
+{{- fail "leaderLabelValue and followerLabelValue must differ, or the primary's Service would also route to the replicas" -}}
+{{- end -}}
 {{- $labels := deepCopy $wanted -}}
 {{- range $role, $service := dict "leader" $scope "follower" (print $scope "-repl") -}}
 {{- $selected := dig "spec" "selector" "role" "" (lookup "v1" "Service" $.Release.Namespace $service | default dict) -}}

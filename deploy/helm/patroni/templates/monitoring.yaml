@@ -149,7 +149,7 @@ spec:
       expr: max by (scope, name) (patroni_pooler_up{{ $ours }}) == 0
       for: 5m
       labels: {severity: warning, scope: {{ $scope | quote }}}
-      annotations: {summary: '{{`{{ $labels.name }}`}} in {{ $scope }} reports that PgBouncer or its controller is down'}
+      annotations: {summary: '{{`{{ $labels.name }}`}} in {{ $scope }} reports that PgBouncer is down'}
     - alert: PatroniProblem
       expr: max by (scope, code, level, member) (patroni_problem{{ $ours }} unless on (level) label_replace(vector(1), "level", "info", "", "")
         unless on (code) label_replace(vector(1), "code", "member-missing", "", ""))
