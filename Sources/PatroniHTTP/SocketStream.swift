@@ -110,11 +110,14 @@ package final class SocketStream {
     }
 
     /// Returns when the kernel has accepted the bytes.
-    package func write(_ bytes: some Sequence<UInt8>, isolation: isolated (any Actor)? = #isolation) async throws(SocketError) {
+    package func write(_ bytes: some Sequence<UInt8>, isolation: isolated (any Actor)? = #isolation)
+        async throws(SocketError)
+    {
         do { try await channel.writeAndFlush(ByteBuffer(bytes: bytes)).get() } catch { throw .closedByPeer }
     }
 
-    package func read(_ count: Int, isolation: isolated (any Actor)? = #isolation) async throws(SocketError) -> [UInt8] {
+    package func read(_ count: Int, isolation: isolated (any Actor)? = #isolation) async throws(SocketError) -> [UInt8]
+    {
         while buffer.count < count { try await receive() }
         defer { buffer.removeFirst(count) }
         return Array(buffer.prefix(count))

@@ -52,8 +52,8 @@ actor LocalServerMirror {
                     hasPassphraseCommand: false) : nil)
         let roles = (try? JSON.parse(row["roles"] ?? "{}"))?.object?.pairs ?? []
         let current = Dictionary(roles.map { ($0.key, $0.value.string ?? "") }) { $1 }
-        let lines = current.sorted { $0.key < $1.key }.map { "\($0.key.doubleQuoted) \($0.value.doubleQuoted)\n" }
-        let hasChanged = try await update(files.roles, lines.joined())
+        let previous = await offPool { [files] in (try? FileReading.text(files.roles)) ?? "" }
+        let hasChanged = try await update(files.roles, UserList.text(secrets: current, previous: previous))
         defer { secrets = current }
         return hasChanged ? Set(secrets.filter { current[$0.key] != $0.value }.keys) : nil
     }

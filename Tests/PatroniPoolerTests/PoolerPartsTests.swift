@@ -7,6 +7,24 @@ import Testing
 @testable import PatroniPooler
 
 @Suite struct PoolerPartsTests {
+    @Test func `a revoked role keeps a line with another secret, until it returns`() {
+        let both = ["app": "first", "a \" b": "second"]
+        let original = UserList.text(secrets: both, previous: "")
+        let revoked = UserList.text(secrets: ["app": "first"], previous: original)
+        #expect(revoked.contains(#""a "" b" "SCRAM-SHA-256$"#) && !revoked.contains("second"))
+        #expect(UserList.text(secrets: ["app": "first"], previous: revoked) == revoked)
+        #expect(UserList.text(secrets: both, previous: revoked) == original)
+    }
+
+    @Test func `short-lived roles do not grow the user list without a limit`() {
+        var text = ""
+        for round in 0..<10 {
+            let roles = Dictionary(uniqueKeysWithValues: (0..<300).map { ("role\(round)-\($0)", "secret") })
+            text = UserList.text(secrets: roles, previous: text)
+        }
+        #expect(text.split(separator: "\n").count == 1600 && text.contains("role8-299"))
+    }
+
     @Test(arguments: ["\n", "\r\n"]) func `the syntax of earlier releases is accepted`(newline: String) throws {
         let lines = [
             "\u{FEFF}; comment", "[other]", "port = 1", "[pooler]", "Port: 8010   ; comment", "members = a b", "   c",
