@@ -71,7 +71,7 @@ def change_label_on_delete(release: Release, value: str) -> None:
 
     leader, pods = release.leader(), pod_ids()
     restarted = min(set(MEMBERS) - {leader})
-    with costing_only_switchovers(release, f'OnDelete, upgrade to {value}', 1, changes_selector=True):
+    with costing_only_switchovers(release, f'OnDelete, upgrade to {value}', 0):
         release.upgrade(label_values(value) | {'updateStrategy': 'OnDelete'})
         release.wait_for_jobs()
         # An agent might undo a label in its next HA loop cycle.
@@ -94,7 +94,7 @@ def labels(_cluster: Cluster, release: Release) -> None:
     wait_for_labels(release, 'master')
     prepare_for_rollout(release)
     for value in ('primary', 'master'):
-        with costing_only_switchovers(release, f'upgrade to {value}', ROLLING_UPDATE, changes_selector=True):
+        with costing_only_switchovers(release, f'upgrade to {value}', ROLLING_UPDATE):
             release.upgrade(label_values(value))
             release.wait_for_rollout()
             wait_for_labels(release, value)
@@ -172,11 +172,11 @@ def from_release(_cluster: Cluster, release: Release, chart: Path, image: dict[s
     """Upgrade an earlier release to `chart` and to the values `image`, and roll it back."""
     wait_for_labels(release, 'master')
     prepare_for_rollout(release)
-    with costing_only_switchovers(release, 'upgrade of the chart, the image and the label', ROLLING_UPDATE, changes_selector=True):
+    with costing_only_switchovers(release, 'upgrade of the chart, the image and the label', ROLLING_UPDATE):
         release.upgrade(image | label_values('primary'), chart)
         release.wait_for_rollout()
         wait_for_labels(release, 'primary')
-    with costing_only_switchovers(release, 'rollback', ROLLING_UPDATE, changes_selector=True):
+    with costing_only_switchovers(release, 'rollback', ROLLING_UPDATE):
         release.roll_back()
         release.wait_for_rollout()
         wait_for_labels(release, 'master')

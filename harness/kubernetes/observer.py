@@ -95,12 +95,8 @@ def promotions(release: Release) -> list[float]:
 
 
 @contextlib.contextmanager
-def costing_only_switchovers(release: Release, what: str, at_most: int, changes_selector: bool = False) -> Iterator[None]:
-    """Run the block and wait until the cluster is healthy. Raise `Failed` if clients noticed anything but the switchovers.
-
-    A label cannot have two values, so a new selector interrupts new connections once, until kube-proxy has seen the relabelled pod.
-    That interruption counts as one of the switchovers.
-    """
+def costing_only_switchovers(release: Release, what: str, at_most: int) -> Iterator[None]:
+    """Run the block and wait until the cluster is healthy. Raise `Failed` if clients noticed anything but the switchovers."""
     start, observer = time.monotonic(), Observer(release)
     try:
         yield
@@ -114,8 +110,6 @@ def costing_only_switchovers(release: Release, what: str, at_most: int, changes_
     downtimes = ', '.join(f'{end - begin:.1f} s' for begin, end in interruptions) or 'none'
     print(f'      {what}: switchovers: {len(switchovers)}, write interruptions: {downtimes}', flush=True)
     problems = list(observer.violations())
-    if changes_selector:
-        switchovers += [begin for begin, end in interruptions if not any(begin <= moment <= end for moment in switchovers)][:1]
     if len(switchovers) > at_most:
         problems.append(f'the change cost {len(switchovers)} switchovers, but the limit is {at_most}')
     for begin, end in interruptions:
