@@ -26,6 +26,19 @@ extension IntegrationTests {
             return segments
         }
 
+        /// Returns when the former primary streams, with `segments` still unarchived.
+        private func switchOverDuringOutage(in cluster: TestCluster) async throws -> (
+            old: TestMember, new: TestMember, segments: [String]
+        ) {
+            let old = try await cluster.waitForLeader()
+            try await cluster.becomeHealthy()
+            let segments = try await beginOutage(on: old)
+            let new = try #require(try await cluster.replicas().first)
+            try #require(try await old.control("switchover --force --candidate \(new.name)").succeeded)
+            try await cluster.waitForStreaming(old)
+            return (old, new, segments)
+        }
+
         private func endOutage(on member: TestMember, expecting segments: [String]) async throws {
             try await Shell.check("rm \(member.dataDirectory)/../outage")
             try await eventually("the backlog is archived", within: .seconds(90)) {
@@ -40,12 +53,7 @@ extension IntegrationTests {
             let ours = try await Lab.shared.value.ours
             try await TestCluster.with(.etcd3, members: [ours, ours], options: options(duringOutage: action)) {
                 cluster in
-                let old = try await cluster.waitForLeader()
-                try await cluster.becomeHealthy()
-                let segments = try await beginOutage(on: old)
-                let new = try #require(try await cluster.replicas().first)
-                try #require(try await old.control("switchover --force --candidate \(new.name)").succeeded)
-                try await cluster.waitForStreaming(old)
+                let (old, new, segments) = try await switchOverDuringOutage(in: cluster)
 
                 // Neither a restart of the agent nor a restartpoint removes the WAL.
                 try await old.stop()
@@ -88,12 +96,7 @@ extension IntegrationTests {
                 "mkdir -p ../archive; head -c 9 %p > ../archive/%f; rm ../outage ../slow; sleep 15; cp %p ../archive"
             let options = options(duringOutage: "test -e ../slow || exit 1; \(copy); exit")
             try await TestCluster.with(.etcd3, members: [ours, ours], options: options) { cluster in
-                let old = try await cluster.waitForLeader()
-                try await cluster.becomeHealthy()
-                let segments = try await beginOutage(on: old)
-                let new = try #require(try await cluster.replicas().first)
-                try #require(try await old.control("switchover --force --candidate \(new.name)").succeeded)
-                try await cluster.waitForStreaming(old)
+                let (old, _, segments) = try await switchOverDuringOutage(in: cluster)
                 let archive = "\(old.dataDirectory)/../archive"
                 try await Shell.check("touch \(old.dataDirectory)/../slow")
                 try await eventually("a copy has begun") { try await !Shell.check("find \(archive) -size 9c").isEmpty }

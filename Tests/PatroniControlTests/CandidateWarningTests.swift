@@ -89,26 +89,26 @@ import Testing
         }
     }
 
-    @Test func `a switchover warns of a failed pooler`() async throws {
+    private func forceSwitchover(against api: some RequestHandler) async throws -> (output: String, complaints: String)
+    {
         let port = TestPorts.next()
         let cluster = try await ClusterOnPaper(apiPort: port)
-        let server = HTTPServer(handler: FailedPoolerAPI(), log: Logger(label: "test"))
+        let server = HTTPServer(handler: api, log: Logger(label: "test"))
         try await server.apply(ServerOptions(listen: Endpoint(host: "127.0.0.1", port: port)))
         let run = await cluster.run(["switchover", "--candidate", "beta", "--force"], typing: [])
         await server.stop(by: SystemClock().now + .seconds(2))
         await cluster.remove()
+        return (run.output, run.complaints)
+    }
+
+    @Test func `a switchover warns of a failed pooler`() async throws {
+        let run = try await forceSwitchover(against: FailedPoolerAPI())
         #expect(run.complaints.contains("WARNING: PgBouncer on beta would not follow."), "\(run.complaints)")
         #expect(!run.complaints.contains("Another problem"))
     }
 
     @Test func `a forced switchover warns on standard error and continues`() async throws {
-        let port = TestPorts.next()
-        let cluster = try await ClusterOnPaper(apiPort: port)
-        let server = HTTPServer(handler: API(), log: Logger(label: "test"))
-        try await server.apply(ServerOptions(listen: Endpoint(host: "127.0.0.1", port: port)))
-        let run = await cluster.run(["switchover", "--candidate", "beta", "--force"], typing: [])
-        await server.stop(by: SystemClock().now + .seconds(2))
-        await cluster.remove()
+        let run = try await forceSwitchover(against: API())
         #expect(run.complaints.contains("cdc") && !run.output.contains("cdc"), "\(run.output)\(run.complaints)")
         #expect(run.output.contains("{}"), "the response to the switchover request is printed")
     }
