@@ -50,10 +50,13 @@ struct KubernetesChartServicesTests {
         #expect(try server.annotation("patroni/role-labels", of: "pods", "a") != nil)
 
         _ = try server.patch("services", bench.scope, ["spec": ["selector": ["role": "leader"]]])
-        let changes = leader.changes
-        let isWoken = await withDeadline(bench.soon()) { await changes.contains(.eventsMissed) }
-        #expect(isWoken == true)
-        #expect(await leader.publishMember(["state": "running", "role": "primary"], by: bench.soon()).isWritten)
+        let (changes, deadline) = (leader.changes, bench.soon())
+        // Events from the start, such as that of the initial selector, are still queued.
+        while try server.label("role", ofPod: "a") != "leader" {
+            let isWoken = await withDeadline(deadline) { await changes.contains(.eventsMissed) }
+            try #require(isWoken == true)
+            #expect(await leader.publishMember(["state": "running", "role": "primary"], by: bench.soon()).isWritten)
+        }
         #expect(try server.label("role", ofPod: "a") == "leader")
         for member in [leader, replica] { await member.close() }
     }
