@@ -41,6 +41,16 @@ struct KubernetesChartServicesTests {
         return leader
     }
 
+    /// Publishes the leader after each event. Events from the start, such as that of the initial selector, are still queued.
+    private func publish(_ leader: any DCSClient, untilRoleIs role: String) async throws {
+        let (changes, deadline) = (leader.changes, bench.soon())
+        while try server.label("role", ofPod: "a") != role {
+            let isWoken = await withDeadline(deadline) { await changes.contains(.eventsMissed) }
+            try #require(isWoken == true)
+            #expect(await leader.publishMember(["state": "running", "role": "primary"], by: bench.soon()).isWritten)
+        }
+    }
+
     @Test func `a new selector starts a cycle and changes the label`() async throws {
         try createServices(of: "patroni-3.5.0")
         let (leader, replica) = (try await startLeader(), try await bench.store("b"))
@@ -50,15 +60,26 @@ struct KubernetesChartServicesTests {
         #expect(try server.annotation("patroni/role-labels", of: "pods", "a") != nil)
 
         _ = try server.patch("services", bench.scope, ["spec": ["selector": ["role": "leader"]]])
-        let (changes, deadline) = (leader.changes, bench.soon())
-        // Events from the start, such as that of the initial selector, are still queued.
-        while try server.label("role", ofPod: "a") != "leader" {
-            let isWoken = await withDeadline(deadline) { await changes.contains(.eventsMissed) }
-            try #require(isWoken == true)
-            #expect(await leader.publishMember(["state": "running", "role": "primary"], by: bench.soon()).isWritten)
-        }
-        #expect(try server.label("role", ofPod: "a") == "leader")
+        try await publish(leader, untilRoleIs: "leader")
         for member in [leader, replica] { await member.close() }
+    }
+
+    @Test func `a Service that selects the fixed label has the role in an annotation`() async throws {
+        try createServices(of: "patroni-3.5.0")
+        let leader = try await startLeader()
+        #expect(try server.label("patroni/role", ofPod: "a") == "primary")
+
+        let change: JSON = [
+            "metadata": ["annotations": ["patroni/role": "leader"]],
+            "spec": ["selector": ["role": nil, "patroni/role": "primary"]],
+        ]
+        _ = try server.patch("services", bench.scope, change)
+        try await publish(leader, untilRoleIs: "leader")
+        #expect(try server.label("patroni/role", ofPod: "a") == "primary")
+
+        #expect(await leader.removeMember(by: bench.soon()).isWritten)
+        #expect(try server.label("patroni/role", ofPod: "a") == nil)
+        await leader.close()
     }
 
     @Test(arguments: [("other-1.0.0", true), ("patroni-3.4.0", false)])
@@ -69,6 +90,7 @@ struct KubernetesChartServicesTests {
         let leader = try await startLeader()
         #expect(try server.label("role", ofPod: "a") == "primary")
         #expect(try server.annotation("patroni/role-labels", of: "pods", "a") == nil)
+        #expect(try server.label("patroni/role", ofPod: "a") == nil)
         await leader.close()
     }
 }

@@ -36,8 +36,8 @@ extension KubernetesDCS {
     /// Starts an HA cycle if a selector has changed, because only the loop publishes the member and its labels.
     func updatePodLabels() {
         let current = PodLabels(
-            settings: settings, leaderSelector: chartService(names.clientServiceName)?.selector ?? [:],
-            replicaSelector: chartService(names.replicaServiceName)?.selector ?? [:])
+            settings: settings, leaderService: chartService(names.clientServiceName),
+            replicaService: chartService(names.replicaServiceName))
         if exchange(&podLabels, with: current) != current { changeContinuation.yield(.eventsMissed) }
     }
 

@@ -49,8 +49,7 @@ extension KubernetesDCS {
     /// Removes the member status and the role labels from this member's pod. The pod keeps existing, but it is no
     /// longer a cluster member and no Service selects it.
     func removeMember(by deadline: Moment) async -> WriteOutcome {
-        var labels = [KubernetesMetadataEntry(settings.roleLabel, nil)]
-        if let name = settings.temporaryRoleLabel { labels.append(KubernetesMetadataEntry(name, nil)) }
+        let labels = podLabels.removal
         if let pod = cached(.pods, member.text), pod.annotations["status"] == nil,
             labels.areApplied(in: pod.labels)
         {
