@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 3cffa1a84768c021
+# Rendered by scripts/render-charts from chart bacec9b9447089ab
 ---
 # Source: patroni/templates/policies.yaml
 apiVersion: networking.k8s.io/v1
@@ -176,7 +176,7 @@ rules:
 - apiGroups: ['']
   resources: [pods]
   verbs: [get, list, patch, update, watch]
-# The agents take the values of the role label from the Services. `patronictl kubernetes migrate-labels` changes their selectors.
+# The agents take the values of the role label from the Services. A Job and `patronictl kubernetes migrate-labels` change the selectors.
 - apiGroups: ['']
   resources: [services]
   verbs: [list, watch, patch]
@@ -267,12 +267,13 @@ metadata:
     helm.sh/chart: "patroni-3.5.0"
   annotations:
     patroni/cluster: '{"bypass":true,"chosen":["tls","bypass"],"lock":"both","podsService":"batman-pods","restapiUser":true,"store":"endpoints","tls":true}'
+    patroni/role: "standby"
 spec:
   type: ClusterIP
   selector:
     application: patroni
     cluster-name: "batman"
-    role: "standby"
+    role: standby
   ports:
   - port: 6432
     targetPort: 5432
@@ -695,6 +696,73 @@ spec:
       resources:
         requests:
           storage: "100Gi"
+
+---
+# Source: patroni/templates/switch-labels.yaml
+# Completes a change of the role label (see _labels.tpl). A rollback or an offline rendering cannot detect a change, so the Job always
+# exists. Jobs are immutable, so the name contains a hash of the pod.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: 'batman-labels-a7a7a'
+  labels:
+    application: patroni
+    cluster-name: "batman"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+spec:
+  backoffLimit: 10
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: patroni-labels
+      annotations:
+        patroni/roles: "master standby"
+    spec:
+      restartPolicy: OnFailure
+      serviceAccountName: "db"
+      imagePullSecrets:
+      - name: pull
+      nodeSelector:
+        disk: ssd
+      tolerations:
+      - effect: NoSchedule
+        key: database
+        operator: Exists
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 5000
+        runAsGroup: 5000
+        fsGroup: 5000
+        # Not at every start: on a large volume that takes minutes.
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+      - name: switch
+        image: "registry.example.org/db/patroni:17"
+        imagePullPolicy: "Always"
+        command:
+        - sh
+        - -c
+        - |
+          command -v "$0" > /dev/null && exec "$0" "$@"
+          echo 'changing the role label requires an image for chart 3.5.0 or later'
+          exit 0
+        - switch-labels
+        - "batman"
+        terminationMessagePolicy: FallbackToLogsOnError
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities:
+            drop: [ALL]
+        resources:
+          limits:
+            memory: 128Mi
+          requests:
+            cpu: 10m
+            memory: 64Mi
 
 ---
 # Source: patroni/templates/tls.yaml

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 3cffa1a84768c021
+# Rendered by scripts/render-charts from chart bacec9b9447089ab
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -110,7 +110,7 @@ rules:
 - apiGroups: ['']
   resources: [pods]
   verbs: [get, list, patch, update, watch]
-# The agents take the values of the role label from the Services. `patronictl kubernetes migrate-labels` changes their selectors.
+# The agents take the values of the role label from the Services. A Job and `patronictl kubernetes migrate-labels` change the selectors.
 - apiGroups: ['']
   resources: [services]
   verbs: [list, watch, patch]
@@ -146,6 +146,8 @@ metadata:
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
     helm.sh/chart: "patroni-3.5.0"
+  annotations:
+    patroni/role: primary
 spec:
   type: "ClusterIP"
   # Only the label decides. A pod on a NotReady node is marked as not ready, even if its primary is still accepting writes.
@@ -153,7 +155,7 @@ spec:
   selector:
     application: patroni
     cluster-name: "demo"
-    role: "primary"
+    role: primary
   ports:
   - port: 5432
     targetPort: 5432
@@ -172,12 +174,13 @@ metadata:
     helm.sh/chart: "patroni-3.5.0"
   annotations:
     patroni/cluster: '{"bypass":false,"chosen":["tls"],"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
+    patroni/role: "replica"
 spec:
   type: ClusterIP
   selector:
     application: patroni
     cluster-name: "demo"
-    role: "replica"
+    role: replica
   ports:
   - port: 5432
     targetPort: 5432
@@ -555,3 +558,60 @@ spec:
       - name: settings
         secret:
           secretName: 'demo-settings'
+
+---
+# Source: patroni/templates/switch-labels.yaml
+# Completes a change of the role label (see _labels.tpl). A rollback or an offline rendering cannot detect a change, so the Job always
+# exists. Jobs are immutable, so the name contains a hash of the pod.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: 'demo-labels-b1667'
+  labels:
+    application: patroni
+    cluster-name: "demo"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+spec:
+  backoffLimit: 10
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: patroni-labels
+      annotations:
+        patroni/roles: "primary replica"
+    spec:
+      restartPolicy: OnFailure
+      serviceAccountName: "demo"
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 999
+        runAsGroup: 999
+        fsGroup: 999
+        # Not at every start: on a large volume that takes minutes.
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+      - name: switch
+        image: "patroni:latest"
+        imagePullPolicy: "IfNotPresent"
+        command:
+        - sh
+        - -c
+        - |
+          command -v "$0" > /dev/null && exec "$0" "$@"
+          echo 'changing the role label requires an image for chart 3.5.0 or later'
+          exit 0
+        - switch-labels
+        - "demo"
+        terminationMessagePolicy: FallbackToLogsOnError
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities:
+            drop: [ALL]
+        resources:
+          requests:
+            cpu: 10m
+            memory: 64Mi

@@ -24,7 +24,7 @@ rules:
 - apiGroups: ['']
   resources: [pods]
   verbs: [get, list, patch, update, watch]
-# The agents take the values of the role label from the Services. `patronictl kubernetes migrate-labels` changes their selectors.
+# The agents take the values of the role label from the Services. A Job and `patronictl kubernetes migrate-labels` change the selectors.
 - apiGroups: ['']
   resources: [services]
   verbs: [list, watch, patch]

@@ -2,25 +2,26 @@
 {{- /* protocol is said everywhere: older API servers refuse a server-side apply without, as Helm 4 and Argo CD do it. */}}
 {{- $scope := include "patroni.scope" . }}
 {{- $labels := include "patroni.roleLabels" . | fromJson }}
+{{- $hasSelector := eq (include "patroni.store" .) "configmaps" }}
 # Routes clients to the primary.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $scope | quote }}
   labels: {{- include "patroni.labels" . | nindent 4 }}
-  {{- with .Values.service.annotations }}
+  {{- with merge ($hasSelector | ternary (dict "patroni/role" .Values.leaderLabelValue) dict) (.Values.service.annotations | default dict) }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
   type: {{ .Values.service.type | quote }}
-  {{- if eq (include "patroni.store" .) "configmaps" }}
+  {{- if $hasSelector }}
   {{- if .Values.service.publishNotReadyAddresses }}
   # Only the label decides. A pod on a NotReady node is marked as not ready, even if its primary is still accepting writes.
   publishNotReadyAddresses: true
   {{- end }}
   selector:
     {{- include "patroni.selector" . | nindent 4 }}
-    role: {{ $labels.leader | quote }}
+    {{- toYaml $labels.selectors.leader | nindent 4 }}
   {{- end }}
   ports:
   - port: {{ .Values.service.port }}
@@ -33,12 +34,14 @@ kind: Service
 metadata:
   name: '{{ $scope }}-repl'
   labels: {{- include "patroni.labels" . | nindent 4 }}
-  annotations: {{- include "patroni.settingsAnnotation" . | nindent 4 }}
+  annotations:
+    {{- include "patroni.settingsAnnotation" . | nindent 4 }}
+    patroni/role: {{ .Values.followerLabelValue | quote }}
 spec:
   type: ClusterIP
   selector:
     {{- include "patroni.selector" . | nindent 4 }}
-    role: {{ $labels.follower | quote }}
+    {{- toYaml $labels.selectors.follower | nindent 4 }}
   ports:
   - port: {{ .Values.service.port }}
     targetPort: 5432
