@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart bacec9b9447089ab
+# Rendered by scripts/render-charts from chart 54d8ff5c9f3e4d1a
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.

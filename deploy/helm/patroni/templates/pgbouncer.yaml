@@ -20,6 +20,7 @@ spec:
     targetPort: 6432
     protocol: TCP
 {{- if $isDeployment }}
+{{- include "patroni.requirePoolerAccess" . }}
 ---
 # A stopping primary resolves this name to pause every PgBouncer, including one that is starting or stopping.
 apiVersion: v1
