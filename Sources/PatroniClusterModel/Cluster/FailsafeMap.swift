@@ -50,9 +50,11 @@ package struct FailsafeMap: Sendable, Hashable {
 
     /// Returns the `failsafe` map for the leader to publish. The map lists all members, including the leader. A member
     /// stays listed for one `ttl` after its member key disappears, because all member keys are briefly missing after a
-    /// DCS outage. An unlisted member cannot consent to failsafe mode or be promoted.
+    /// DCS outage. That does not apply to a member that was removed from the cluster. An unlisted member cannot consent to
+    /// failsafe mode or be promoted.
     package mutating func mapToPublish(
-        members: [Member], me: MemberName, apiURL: String, at now: Moment, ttl: Duration
+        members: [Member], me: MemberName, apiURL: String, at now: Moment, ttl: Duration,
+        isExpected: (MemberName) -> Bool = { _ in true }
     ) -> [MemberName: String] {
         var map = [me: apiURL]
         for member in members where member.name != me {
@@ -63,7 +65,7 @@ package struct FailsafeMap: Sendable, Hashable {
         for (name, url) in confirmedMembers where map[name] == nil {
             let last = lastSeen[name] ?? now
             lastSeen[name] = last
-            if now - last < ttl { map[name] = url } else { lastSeen[name] = nil }
+            if now - last < ttl, isExpected(name) { map[name] = url } else { lastSeen[name] = nil }
         }
         return map
     }

@@ -12,7 +12,7 @@ final class FailsafeMembership {
     /// The content of the `failsafe` key, for `GET /failsafe`. Nil if the key is malformed.
     private(set) var failsafeKeyContent: [MemberName: String]? = [:]
     private var lastLeader: FailsafeView.ObservedLockHolder?
-    /// The leaders that have notified this agent that they stepped down.
+    /// The members that have notified this agent that they stepped down or shut down.
     private var steppedDownLeaders: [MemberName] = []
     /// Each member's LSN, as reported in the last failsafe check that all members accepted.
     private var memberLSNs: [MemberName: LSN] = [:]
@@ -88,7 +88,8 @@ final class FailsafeMembership {
     func beginKeyUpdate() -> [MemberName: String]? {
         guard settings.isFailsafeModeEnabled, lease.isValid, let state = cluster.current else { return nil }
         let members = map.mapToPublish(
-            members: state.members, me: me, apiURL: config.local.restAPI.apiURL, at: now, ttl: settings.ttl)
+            members: state.members, me: me, apiURL: config.local.restAPI.apiURL, at: now, ttl: settings.ttl,
+            isExpected: settings.expects)
         if members == map.confirmedMembers { return nil }
         map.recordWrite(members, .unknown(DCSError(.unreachable, "the write is still in progress")))
         return members

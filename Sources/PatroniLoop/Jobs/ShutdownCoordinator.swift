@@ -93,6 +93,8 @@ final class ShutdownCoordinator {
         if case .stopFailed = result { return }
         leaseKeeper.record(.fencingUnneeded)
         if case .leftRunning = result { return }
+        // A halted agent might have the name of another member.
+        if !isHalted { await leaseKeeper.announceDeparture() }
         if ruleState.role != .uninitialized { await callbacks.didStop(as: ruleState.role) }
     }
 

@@ -125,7 +125,7 @@ final class LeaderLockClient {
         }.value
     }
 
-    /// In failsafe mode, notifies the other members that this leader has stepped down. Without the notification, a member
+    /// In failsafe mode, notifies the other members that this member is not a primary. Without the notification, a member
     /// waits for up to `ttl` before taking over if it has made a failsafe promise, or if its previous agent process might have.
     func notifyPeers(ofReleasing leaseID: String) async {
         guard settings.isFailsafeModeEnabled, let others = cluster.current?.members.filter({ $0.name != me }) else {

@@ -168,6 +168,9 @@ final class LeaseKeeper {
         }
     }
 
+    /// Call this method when the agent exits and PostgreSQL has stopped, because the member then becomes unreachable.
+    func announceDeparture() async { await lockClient.notifyPeers(ofReleasing: lease.id) }
+
     /// Releases the leader lock. The lease ends before the request is sent.
     @discardableResult
     func release(lastLSN: LSN?, isolation: isolated any Actor = #isolation) async -> WriteOutcome {
