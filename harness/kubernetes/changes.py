@@ -10,13 +10,15 @@ from lab import ROOT, Failed
 from lab.wait import poll
 
 from .cluster import Cluster
-from .observer import costing_only_switchovers
+from .observer import costing_only_switchovers, overwriting_selector
 from .release import LOOP_WAIT, NAME, Release
 
 MEMBERS = [f'{NAME}-{number}' for number in range(3)]
 # A rolling update replaces each pod once, and each pod might be the leader at that time.
 ROLLING_UPDATE = len(MEMBERS)
 PROJECT_UID = 1000620000
+# The seconds within which the agents follow an overwritten selector, and within which the chart's Job restores it for older pods.
+RELABELLING, RESTORING = 3, 10
 
 
 def label_values(value: str) -> dict[str, Any]:
@@ -54,6 +56,9 @@ def wait_for_labels(release: Release, value: str) -> None:
         roles = {pod['metadata']['name']: pod['metadata']['labels'].get('role') for pod in release.pods()}
         if roles != dict.fromkeys(MEMBERS, 'replica') | {release.leader(): value}:
             raise Failed(f'the role labels are {roles}')
+        selector = release.space.get('service', NAME)['spec']['selector']
+        if selector != {'application': 'patroni', 'cluster-name': NAME, 'role': value}:
+            raise Failed(f'the Service selects {selector}')
         return True
 
     release.space.wait(f'the leader has the label role={value}', are_labelled)
@@ -100,6 +105,16 @@ def labels(_cluster: Cluster, release: Release) -> None:
             wait_for_labels(release, value)
     for value in ('primary', 'master'):
         change_label_on_delete(release, value)
+    # The revision of a label change has a selector that matches with every value.
+    with costing_only_switchovers(release, 'OnDelete, rollback to the upgrade to primary', 0):
+        release.roll_back()
+        release.wait_for_jobs()
+        wait_for_labels(release, 'primary')
+    prepare_for_rollout(release)
+    with overwriting_selector(release, 'rollback to the installation with master', ROLLING_UPDATE, RELABELLING):
+        release.roll_back(1)
+        release.wait_for_rollout()
+        wait_for_labels(release, 'master')
 
 
 def settings(release: Release) -> dict[str, Any]:
@@ -176,10 +191,24 @@ def from_release(_cluster: Cluster, release: Release, chart: Path, image: dict[s
         release.upgrade(image | label_values('primary'), chart)
         release.wait_for_rollout()
         wait_for_labels(release, 'primary')
-    with costing_only_switchovers(release, 'rollback', ROLLING_UPDATE):
+    prepare_for_rollout(release)
+    with overwriting_selector(release, 'rollback', ROLLING_UPDATE, RELABELLING):
         release.roll_back()
         release.wait_for_rollout()
         wait_for_labels(release, 'master')
+
+
+def offline_from_release(_cluster: Cluster, release: Release, chart: Path, image: dict[str, Any]) -> None:
+    """Change the label without Helm's lookups, while the pods of an earlier release keep running."""
+    wait_for_labels(release, 'master')
+    prepare_for_rollout(release)
+    with overwriting_selector(release, 'OnDelete, offline apply of the chart, the image and the label', 1, RESTORING):
+        release.apply_offline(image | label_values('primary') | {'updateStrategy': 'OnDelete'}, chart)
+        wait_for_labels(release, 'master')
+    with costing_only_switchovers(release, 'OnDelete, the pods restart', 1):
+        release.space.run(ROOT / 'deploy/kubernetes/roll', '-n', release.space.name, NAME)
+        release.wait_for_rollout()
+        wait_for_labels(release, 'primary')
 
 
 def changed_uid(_cluster: Cluster, release: Release) -> None:

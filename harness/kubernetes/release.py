@@ -22,7 +22,7 @@ class Release:
 
     def __init__(self, space: Namespace, chart: Path, values: dict[str, Any], interval: float) -> None:
         self.space, self._chart, self._values = space, chart, values
-        self._previous = chart, values
+        self._revisions = [(chart, values)]
         space.helm('install', NAME, chart, values)
         host = space.get('service', NAME)['spec']['clusterIP']
         server = f'host={host} dbname=postgres connect_timeout=5 tcp_user_timeout=5000 keepalives_idle=2 keepalives_interval=1'
@@ -74,13 +74,23 @@ class Release:
 
     def upgrade(self, values: dict[str, Any], chart: Path | None = None) -> None:
         """Replace these top-level values, and keep the others."""
-        self._previous = self._chart, self._values
         self._chart, self._values = chart or self._chart, self._values | values
+        self._revisions.append((self._chart, self._values))
         self.space.helm('upgrade', NAME, self._chart, self._values)
 
-    def roll_back(self) -> None:
-        self._previous, (self._chart, self._values) = (self._chart, self._values), self._previous
-        self.space.run('helm', 'rollback', NAME, '-n', self.space.name)
+    def roll_back(self, revision: int | None = None) -> None:
+        """Return to that revision, by default the previous one."""
+        revision = revision or len(self._revisions) - 1
+        self._chart, self._values = self._revisions[revision - 1]
+        self._revisions.append((self._chart, self._values))
+        self.space.run('helm', 'rollback', NAME, str(revision), '-n', self.space.name)
+
+    def apply_offline(self, values: dict[str, Any], chart: Path) -> None:
+        """Like `upgrade`, but render without access to Kubernetes and apply on the server, as Argo CD does."""
+        secrets = {'existingSecret': NAME, 'tls': {'from': 'secret', 'secretName': f'{NAME}-tls'}}
+        self._chart, self._values = chart, self._values | secrets | values
+        manifest = self.space.run('helm', 'template', NAME, chart, '-n', self.space.name, '-f', '-', text=json.dumps(self._values))
+        self.space.run('kubectl', 'apply', '-n', self.space.name, '--server-side', '--force-conflicts', '-f', '-', text=manifest)
 
     def scale(self, replicas: int) -> None:
         self.upgrade({'replicas': replicas})
@@ -149,6 +159,13 @@ class Release:
         # In failsafe mode, a member that has run for less than `ttl` takes over only if all others respond.
         time.sleep(TTL)
         return self.placement()[self.wait_until_healthy()]
+
+    def kept_connection(self, begin: float, end: float) -> bool:
+        """Return whether the client with an open connection wrote during that period, and none of its writes failed."""
+        times = {int(identifier): moment for identifier, moment in self._connected.acknowledged.copy().items()}
+        first = max(identifier for identifier, moment in times.items() if moment < begin)
+        last = min((identifier for identifier, moment in times.items() if moment > end), default=first)
+        return last - first > 1 and all(identifier in times for identifier in range(first, last))
 
     def check_rows(self) -> int:
         """Return the number of acknowledged rows, or raise `Failed` if one is lost."""
