@@ -53,6 +53,15 @@ struct IsolatedServer: Sendable {
         return settings.map { "-c \($0.0)='\($0.1)'" }.joined(separator: " ")
     }
 
+    /// Returns the connection string for ``Access/privateSocketWithTrust``.
+    func login(as superuser: String) async -> ConnectionString {
+        [
+            "host": await offPool { workspace.socketDirectory.string }, "port": String(UpgradeWorkspace.port),
+            "user": superuser, "dbname": "template1",
+            "options": SessionParameters(version: version * 10000).pgOptionsValue,
+        ]
+    }
+
     /// Starts the server in binary upgrade mode, which also disables autovacuum, runs `body`, and stops the server. If this
     /// throws, the server might still be running: see ``UpgradeWorkspace/terminateProcesses(on:time:)``.
     func run(

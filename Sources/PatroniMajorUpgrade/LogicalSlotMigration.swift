@@ -52,11 +52,7 @@ struct LogicalSlotMigration: Sendable {
     {
         var lost = lostSlots
         if !consumedSlots.isEmpty {
-            var login: ConnectionString = [
-                "host": await offPool { server.workspace.socketDirectory.string },
-                "port": String(UpgradeWorkspace.port),
-                "user": superuser, "options": SessionParameters(version: server.version * 10000).pgOptionsValue,
-            ]
+            var login = await server.login(as: superuser)
             try await server.run(.privateSocketWithTrust, by: deadline) {
                 for slot in consumedSlots {
                     login["dbname"] = slot.database

@@ -40,6 +40,7 @@ package final class MajorUpgrader {
     private let log: Logger
     private let lostWAL: LostWALKeeper
     private let consumerDrain: ConsumerDrain
+    package nonisolated let linker: any ReplicaLinking
 
     private var attempt = Attempt()
     /// Whether a rehearsal, the preparation or a cleanup is using the rehearsal directories.
@@ -49,6 +50,7 @@ package final class MajorUpgrader {
     package init(_ base: BaseComponents, lostWAL: LostWALKeeper) {
         (instance, tracker, connections, writer) = (base.instance, base.tracker, base.connections, base.writer)
         (time, log, consumerDrain, self.lostWAL) = (base.time, base.log, base.consumerDrain, lostWAL)
+        linker = ReplicaLinker(base)
     }
 
     package var stagedClusterIdentifier: SystemIdentifier? { attempt.newClusterIdentifier }
@@ -168,7 +170,7 @@ package final class MajorUpgrader {
             let result: PgUpgradeResult
             let slots = conversion.context.facts.version < 17 ? consumerDrain.slots : nil
             do throws(JobFailure) {
-                result = try await conversion.run(migrating: slots, by: .distantFuture).result
+                result = try await conversion.run(migrating: slots, for: plan.linking, by: .distantFuture).result
             } catch {
                 // Roll back, because an interrupted pg_upgrade leaves its server running.
                 try? await conversion.layout.rollBack(time: time)
@@ -185,6 +187,7 @@ package final class MajorUpgrader {
             for text in advice { log.warning("\(plan.title): \(text)") }
             var committed = plan.activatingDatabase(result.newSystemIdentifier, insteadOf: result.oldSystemIdentifier)
             (committed.oldTimeline, committed.postUpgradeAdvice) = (result.oldTimeline, advice)
+            committed.linking = result.linking
             return committed
         }
     }
@@ -308,6 +311,28 @@ package final class MajorUpgrader {
     package func stageBaseBackup(of leader: Member, _ plan: MajorUpgrade, deletion: OldDataDeletion)
         async throws(JobFailure) -> Bool
     {
+        try await stageReplica(of: leader, plan) { replica, address, identifier throws(JobFailure) in
+            let hasCommits = try await preserveUnreplicatedCommits(replica, address, plan)
+            return try await replica.stageBaseBackup(
+                of: address, expecting: identifier, hasUnreplicatedCommits: hasCommits, deletion: deletion)
+        }
+    }
+
+    package func stageLinkedData(of leader: Member, _ plan: MajorUpgrade, _ bundle: UpgradeBundle)
+        async throws(JobFailure)
+    {
+        _ = try await stageReplica(of: leader, plan) { replica, address, identifier throws(JobFailure) in
+            try await LinkedReplica(replica: replica, leader: address, bundle: bundle)
+                .stage(as: identifier, oldBinaries: instance.binaries)
+            return true
+        }
+    }
+
+    /// `stage` returns whether it has staged the upgraded cluster. After an error, the staged files are removed.
+    private func stageReplica(
+        of leader: Member, _ plan: MajorUpgrade,
+        _ stage: @PostgresActor (ReplicaUpgrade, ServerAddress, SystemIdentifier) async throws(JobFailure) -> Bool
+    ) async throws(JobFailure) -> Bool {
         guard let address = leader.endpoint.map(ServerAddress.init), let identifier = plan.newSystemIdentifier else {
             throw JobFailure("leader \"\(leader.name)\" has not published its connection address")
         }
@@ -320,34 +345,7 @@ package final class MajorUpgrader {
             isStrictlySynchronous: instance.cluster.isSynchronous && instance.cluster.isSynchronousModeStrict,
             logger: log, time: time)
         try await discardStagedData()
-        let hasCommits = try await preserveUnreplicatedCommits(replica, address, plan)
-        let (obstacle, shortage, isDelayed) = try await runFileOperation { () throws(FileError) in
-            (
-                layout.blockers(version: plan.targetVersion).first,
-                try StagingSpace(in: layout).shortage(),
-                replica.configuration.isDelayedReplica
-            )
-        }
-        let hasUniqueData = hasCommits || isDelayed
-        if let reason = obstacle ?? shortage, deletion == .forbidden || deletion == .allowedIfRedundant && hasUniqueData
-        {
-            let wait = hasUniqueData ? "" : "wait until another replica has been upgraded, or "
-            throw JobFailure(
-                "cannot take a base backup of the upgraded primary while keeping the old data directory: "
-                    + reason.suggesting("\(wait)run \"patronictl reinit\" to delete the old data").text)
-        }
-        if obstacle != nil { return false }
-        let discardsOldTables = shortage != nil || deletion == .requestedByOperator
-        if let refusal = JobToken.current.reasonToAbort(at: time.now) { throw JobFailure(refusal) }
-        if discardsOldTables {
-            log.warning(
-                "deleting the table files of the old PostgreSQL version to make room for a base backup of the upgraded primary"
-            )
-            try await replica.discardOldTables()
-        }
-        do throws(JobFailure) {
-            try await replica.clone(address, expecting: identifier, keepsOldData: hasUniqueData && !discardsOldTables)
-        } catch {
+        do throws(JobFailure) { guard try await stage(replica, address, identifier) else { return false } } catch {
             try? await layout.rollBack(time: time)
             throw error
         }

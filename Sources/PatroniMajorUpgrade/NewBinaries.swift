@@ -12,6 +12,7 @@ enum UpgradeProgram: String, CaseIterable {
     case upgrade = "pg_upgrade"
     case vacuum = "vacuumdb"
     case resetWAL = "pg_resetwal"
+    case receiveWAL = "pg_receivewal"
     case dump = "pg_dump"
     case dumpAll = "pg_dumpall"
     case restore = "pg_restore"

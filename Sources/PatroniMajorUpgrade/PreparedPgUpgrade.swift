@@ -40,6 +40,8 @@ struct PgUpgradeResult: Sendable, Hashable {
     var oldTimeline: Timeline
     /// What the operator has to do afterwards.
     var postUpgradeAdvice: [String]
+    /// The requested plan, with its bundle or its problem.
+    var linking: ReplicaLinkPlan?
 }
 
 /// A pg_upgrade run that is ready to start. The empty target cluster has been created and test-started with the
@@ -103,15 +105,18 @@ struct PreparedPgUpgrade: Sendable {
     /// Runs pg_upgrade on the stopped old cluster, test-starts the new cluster, and writes its
     /// ``UpgradedClusterMarker``. The old cluster remains usable, because no table has been modified. `slots` are
     /// its logical slots, if pg_upgrade does not migrate them.
-    func run(migrating slots: [FinalSlotState]? = nil, by deadline: Moment) async throws(JobFailure) -> (
-        database: UpgradedClusterMarker, result: PgUpgradeResult
-    ) {
+    func run(migrating slots: [FinalSlotState]? = nil, for linking: ReplicaLinkPlan?, by deadline: Moment)
+        async throws(JobFailure) -> (
+            database: UpgradedClusterMarker, result: PgUpgradeResult
+        )
+    {
         let (configuration, facts, staged) = (context.configuration, context.facts, newServer.dataDirectory)
         let old = try await configuration.isolatedServer(
             on: layout.dataDirectory, binaries: context.oldBinaries, version: facts.version, in: layout.workspace,
             by: deadline
         ).server
         let last = try await controlData(of: old, by: deadline)
+        let publisher = await BundlePublisher(linking, old: old, new: newServer, in: layout, context)
         let migration = await offPool { slots.map { LogicalSlotMigration($0, in: layout.dataDirectory, last) } }
         let output = try await PgUpgrade(old: old, new: newServer, superuser: facts.initdbSettings.superuser).run(
             by: deadline)
@@ -129,6 +134,7 @@ struct PreparedPgUpgrade: Sendable {
         try await newServer.run(.privateSocketWithMemberAuthentication, by: deadline)
         let slotTasks = try await migration?.run(
             on: newServer, as: facts.initdbSettings.superuser, time: context.time, by: deadline)
+        let published = try await publisher?.publish(after: checkpoint, by: deadline)
         let database = try await runFileOperation { () throws(FileError) -> UpgradedClusterMarker in
             try saveReport(output)
             let walDirectory = try ExternalWALDirectory(layout).copyOldWALToWorkspace(
@@ -146,7 +152,7 @@ struct PreparedPgUpgrade: Sendable {
             database,
             PgUpgradeResult(
                 oldSystemIdentifier: last.systemIdentifier, newSystemIdentifier: current.systemIdentifier,
-                oldTimeline: oldTimeline, postUpgradeAdvice: advice)
+                oldTimeline: oldTimeline, postUpgradeAdvice: advice, linking: published)
         )
     }
 

@@ -51,13 +51,15 @@ extension UpgradeContext {
         switch (shortage, isDelayed) {
         case (nil, false):
             report.addFinding(
-                .ok, "this replica will keep its old data directory until it has caught up with the upgraded primary")
+                .ok, "this replica has enough disk space for a base backup next to its old data directory")
         case (nil, true):
             report.addFinding(
                 .notice, "this is a delayed replica, so its old data directory will be kept until you delete it")
         case (let shortage?, false):
             report.addFinding(
-                .notice, "\(shortage): this replica will stay stopped until another replica has been upgraded")
+                .notice,
+                "\(shortage): if this replica needs a base backup, it will stay stopped until another replica has been upgraded"
+            )
         case (let shortage?, true):
             report.addFinding(
                 .notice,

@@ -36,7 +36,9 @@ struct UpgradeRehearsal: Sendable {
         guard facts.isPrimary, report.hasPassed else { return }
         try await copySchema(by: deadline)
         let began = context.time.now
-        let (database, result) = try await conversion.run(by: deadline)
+        let (database, result) = try await conversion.run(
+            for: ReplicaLinkPlan(members: [], linksLastReplica: false), by: deadline)
+        report.bundleObstacle = result.linking?.problem
         // Two seconds are added, because the real upgrade also stops and starts the server and writes to the DCS.
         report.estimatedDowntime = context.time.now - began + .seconds(2)
         for text in result.postUpgradeAdvice { report.addFinding(.notice, text) }

@@ -22,6 +22,8 @@ struct UpgradedClusterMarker: Sendable, Hashable {
     var walDirectory: FilePath?
     /// Which part of the old cluster's data is deleted, or nil to keep all of it until the operator deletes it.
     var oldDataDeletionScope: PendingOldDataDeletion.DeletionScope?
+    /// Whether a replica has linked the old cluster's files, which must then be disabled as pg_upgrade does it.
+    var isLinked = false
 
     static func markerPath(in layout: UpgradeLayout) -> FilePath { layout.workspace.path.appending("converted") }
 
@@ -35,17 +37,19 @@ struct UpgradedClusterMarker: Sendable, Hashable {
             systemIdentifier: identifier, oldVersion: Int(version), binDirectory: FilePath(binaries),
             oldDataDestination: json["retired"]?.string.map { FilePath($0) },
             walDirectory: json["wal_dir"]?.string.map { FilePath($0) },
-            oldDataDeletionScope: json["disposal"]?.string.flatMap(PendingOldDataDeletion.DeletionScope.init))
+            oldDataDeletionScope: json["disposal"]?.string.flatMap(PendingOldDataDeletion.DeletionScope.init),
+            isLinked: json["linked"] == true)
     }
 
     /// Writes the marker durably. This call blocks.
     func write(in layout: UpgradeLayout) throws(FileError) {
-        let json: JSONObject = [
+        var json: JSONObject = [
             "identifier": .string(systemIdentifier.text), "old_version": .int(Int64(oldVersion)),
             "bin_dir": .string(binDirectory.string), "retired": .init(oldDataDestination?.string),
             "wal_dir": .init(walDirectory?.string),
             "disposal": .init(oldDataDeletionScope?.rawValue),
         ]
+        if isLinked { json["linked"] = true }
         try AtomicFile.write(Self.markerPath(in: layout), json.text())
         try DurableFile.syncDirectory(layout.dataDirectory.removingLastComponent())
     }
@@ -58,6 +62,7 @@ struct UpgradedClusterMarker: Sendable, Hashable {
         let staged = layout.newClusterStagingDirectory
         if FileReading.exists(staged) {
             if FileReading.exists(layout.dataDirectory) {
+                if isLinked { try layout.disableControlFile() }
                 if FileReading.exists(old) { old = layout.unusedPathForOldData(version: oldVersion) }
                 try DurableFile.move(layout.dataDirectory, to: old)
             }
@@ -119,11 +124,16 @@ extension UpgradeLayout {
     /// Restores the control file, which pg_upgrade renames before it links the first table. The old cluster is intact
     /// as long as the new one has not served a client. This call blocks.
     func restoreControlFile() throws(FileError) {
-        let (control, disabled) = (
-            dataDirectory.appending("global/pg_control"), dataDirectory.appending("global/pg_control.old")
-        )
-        if !FileReading.exists(control), FileReading.exists(disabled) {
-            try DurableFile.move(disabled, to: control)
+        if !FileReading.exists(controlFile), FileReading.exists(disabledControlFile) {
+            try DurableFile.move(disabledControlFile, to: controlFile)
         }
     }
+
+    /// This call blocks.
+    fileprivate func disableControlFile() throws(FileError) {
+        if FileReading.exists(controlFile) { try DurableFile.move(controlFile, to: disabledControlFile) }
+    }
+
+    var controlFile: FilePath { dataDirectory.appending("global/pg_control") }
+    private var disabledControlFile: FilePath { controlFile.appendingSuffix(".old") }
 }

@@ -23,6 +23,11 @@ package struct FileStamp: Sendable, Hashable {
         modificationNanoseconds = info.st_mtim.tv_nsec
     }
 
+    /// Returns whether this file has a later modification time than `other`.
+    package func isNewer(than other: FileStamp) -> Bool {
+        (modificationSeconds, modificationNanoseconds) > (other.modificationSeconds, other.modificationNanoseconds)
+    }
+
     /// Returns whether both paths are on the same file system, as hard links and renames require. Returns nil if either
     /// path is missing. This call blocks.
     package static func areOnSameFileSystem(_ one: FilePath, _ other: FilePath) -> Bool? {

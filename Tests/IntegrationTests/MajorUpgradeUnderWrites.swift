@@ -43,15 +43,18 @@ extension IntegrationTests {
                 try await prepare(scenario)
                 try await expectRefusal(scenario)
 
+                let tableFile = try await scenario.tableFileIdentity(on: replica)
                 let result = try await scenario.upgrade()
                 #expect(result.succeeded && result.output.contains("Write downtime: "), "\(result)")
                 for advice in [
                     "NOTICE: the upgrade DISABLES these subscriptions",
                     "\"ALTER EXTENSION … UPDATE\" for these extensions: pg_stat_statements",
+                    "pg2 will take a base backup, because it is a delayed replica", "pg1: linked its own table files",
                 ] {
                     #expect(result.output.contains(advice), "\(result)")
                 }
                 try await scenario.expectAllRows(on: 17)
+                #expect(try await scenario.tableFileIdentity(on: replica) == tableFile)
 
                 // The archive holds a history file of timeline 2.
                 #expect(try await primary.timeline() == 3)

@@ -94,6 +94,15 @@ struct UpgradeScenario: Sendable {
         #expect(primaries == 1)
     }
 
+    /// The inode and the creation time of a table's file, which stay the same if the member links its files.
+    func tableFileIdentity(on member: TestMember) async throws -> String {
+        try await cluster.waitForLeader().sql("CREATE TABLE IF NOT EXISTS kept AS SELECT 1 AS n")
+        let path = try await eventually("the table is replicated") {
+            try await member.sql("SELECT pg_relation_filepath('kept')")
+        }
+        return try await Self.shell(on: member, "stat -c '%i %w' data/\(path)")
+    }
+
     /// The entries beside the member's data directory that an upgrade has created.
     func leftovers(on member: TestMember) async throws -> Set<String> {
         let names = try await Self.shell(on: member, "ls").split(separator: "\n").map(String.init)

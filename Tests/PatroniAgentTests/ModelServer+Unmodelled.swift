@@ -75,6 +75,18 @@ extension UnsupportedReplacer: MajorUpgrading where Plan == MajorUpgrade {
     func findBinaries(_ request: UpgradeRequest, by deadline: Moment) async throws(JobFailure) -> FilePath? { nil }
     func useBinaries(in directory: FilePath) async throws(JobFailure) {}
     func deletePreUpgradeData() async {}
+    var linker: any ReplicaLinking { self }
+    func stageLinkedData(of leader: Member, _ plan: Plan, _ bundle: UpgradeBundle) async throws(JobFailure) {
+        throw failure
+    }
+}
+
+extension UnsupportedReplacer: ReplicaLinking {
+    func obstacle(following leader: Member?) async -> String? { failure.explanation }
+    func replay(to bundle: UpgradeBundle) async throws(JobFailure) { throw failure }
+    func verifyStoppedReplica(for bundle: UpgradeBundle) async throws(JobFailure) { throw failure }
+    func report(method: String?) async {}
+    func deleteBundle() async {}
 }
 
 extension UnsupportedReplacer: ClusterRestoring where Plan == ClusterRestore {

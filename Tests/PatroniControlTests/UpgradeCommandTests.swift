@@ -14,8 +14,11 @@ import Testing
         #expect(command.clusterName == "shop")
     }
 
-    @Test(arguments: [["shop"], ["--check", "shop"], ["--abort", "shop", "other"], ["9"], []])
-    func `a missing or invalid version is rejected`(_ arguments: [String]) {
+    @Test(arguments: [
+        ["shop"], ["--check", "shop"], ["--abort", "shop", "other"], ["9"], [],
+        ["17", "--copy-replicas", "--link-last-replica"],
+    ])
+    func `a missing or invalid version and conflicting options are rejected`(_ arguments: [String]) {
         #expect(throws: (any Error).self) { try Patronictl.parseAsRoot(["upgrade"] + arguments) }
     }
 

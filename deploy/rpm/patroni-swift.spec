@@ -24,6 +24,7 @@ Requires: util-linux
 Requires(pre): shadow-utils
 Requires(post): coreutils util-linux
 Recommends: etcd
+Recommends: gzip tar
 Recommends: iproute
 Recommends: openssl
 Suggests: pgbackrest

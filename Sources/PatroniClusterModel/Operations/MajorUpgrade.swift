@@ -29,11 +29,13 @@ package struct MajorUpgrade: ReplacementPlan, Codable {
     package var problem: String?
     /// What the operator has to do after the upgrade.
     package var postUpgradeAdvice: [String]?
+    /// Nil if all replicas take a base backup. Earlier releases ignore it, and omit it when they write the plan.
+    package var linking: ReplicaLinkPlan?
 
     private enum CodingKeys: String, CodingKey {
         case targetVersion = "version", binDirectory = "programs", step, leader, attempts, oldSystemIdentifier =
             "oldIdentifier", newSystemIdentifier = "newIdentifier",
-            oldTimeline, lineage, problem, postUpgradeAdvice = "advice"
+            oldTimeline, lineage, problem, postUpgradeAdvice = "advice", linking
     }
 
     /// The version of the upgrade protocol, which agents publish in their member keys. Agents with protocol version 1
@@ -87,7 +89,7 @@ package struct MajorUpgrade: ReplacementPlan, Codable {
         case .activateNewDatabase:
             problem.map { "\(who) could not start the new version and is retrying: \($0)" }
                 ?? "\(who) is starting the new version"
-        case .analyze: "\(who) is running the new version and collecting statistics; replicas are being reinitialized"
+        case .analyze: "\(who) is running the new version and collecting statistics; replicas are being upgraded"
         case .done: "done"
         case .failed: "failed, and the cluster keeps its old version: \(problem ?? "unknown error")"
         case .cancelled: "cancelled, and the cluster keeps its old version"
@@ -144,6 +146,7 @@ extension MajorUpgrade {
         lineage = json["lineage"]?.array?.compactMap { $0.string.flatMap(SystemIdentifier.init) }
         problem = json["problem"]?.string
         postUpgradeAdvice = json["advice"]?.array?.compactMap(\.string)
+        linking = json["linking"].flatMap(ReplicaLinkPlan.init(json:))
     }
 
     package var storedText: String {
@@ -158,6 +161,7 @@ extension MajorUpgrade {
         out["old_timeline"] = oldTimeline.map { .int(Int64($0.rawValue)) }
         out["lineage"] = lineage.map { .array($0.map { .string($0.text) }) }
         out["advice"] = postUpgradeAdvice.map { .array($0.map(JSON.string)) }
+        out["linking"] = linking?.json
         return out.text()
     }
 }
@@ -180,6 +184,14 @@ extension Cluster {
             return initialize.systemIdentifier
         }
         return known.last
+    }
+}
+
+extension Member {
+    /// Whether the member reports a timeline of the cluster that `plan` has committed.
+    package func hasTimeline(after plan: MajorUpgrade) -> Bool {
+        guard let timeline, let old = plan.oldTimeline else { return false }
+        return timeline > old
     }
 }
 

@@ -47,6 +47,12 @@ package struct PrecheckReport: Sendable, Hashable {
     /// In a restore, the leader reports the expected size of the restored data. A replica reports the largest size for
     /// which it has room.
     package var restoredBytes: Int64?
+    /// Whether the agent has checked for ``linkObstacle`` and ``bundleObstacle``, which earlier releases do not.
+    package var supportsLinks = false
+    /// Why this member would take a base backup after an upgrade, instead of linking its table files.
+    package var linkObstacle: String?
+    /// Why this primary cannot create an ``UpgradeBundle``.
+    package var bundleObstacle: String?
 
     package init(_ findings: [Finding] = []) { self.findings = findings }
 
@@ -73,6 +79,8 @@ package struct PrecheckReport: Sendable, Hashable {
         replicationClientNames = json["receivers"]?.array?.compactMap(\.string) ?? []
         hasSpaceForBothClusters = json["space_for_both"]?.bool
         restoredBytes = json["restored_bytes"]?.int
+        supportsLinks = json["links"] == true
+        (linkObstacle, bundleObstacle) = (json["link_obstacle"]?.string, json["bundle_obstacle"]?.string)
     }
 
     package var json: JSONObject {
@@ -83,7 +91,8 @@ package struct PrecheckReport: Sendable, Hashable {
             "pause": estimatedDowntime.map { .int($0.wholeSeconds) } ?? .null,
             "receivers": .array(replicationClientNames.map { .string($0) }),
             "space_for_both": hasSpaceForBothClusters.map { .bool($0) } ?? .null,
-            "restored_bytes": restoredBytes.map(JSON.int) ?? .null,
+            "restored_bytes": restoredBytes.map(JSON.int) ?? .null, "links": .bool(supportsLinks),
+            "link_obstacle": .init(linkObstacle), "bundle_obstacle": .init(bundleObstacle),
         ]
     }
 }

@@ -17,6 +17,8 @@ package enum AgentFile: String, Sendable, CaseIterable {
     case newTablespaceLink = "patroni.link"
     case slotHistory = "patroni.suspended_slots"
     case awaitedConsumers = "patroni.awaited_consumers"
+    /// Backups and pg_rewind skip a file with this prefix.
+    case upgradeBundle = "pgsql_tmp.upgrade_bundle"
     /// Backups skip the contents of `pg_wal`, and pg_rewind does not copy a file with this prefix.
     case walReserve = "pg_wal/pgsql_tmp.reserve"
     case archiveBacklog = "pg_wal/pgsql_tmp.archive_backlog"

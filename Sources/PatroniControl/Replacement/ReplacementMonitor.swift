@@ -76,7 +76,7 @@ struct ReplacementMonitor<Plan: MonitoredPlan> {
                 {
                     session.terminal.printLine(text)
                 }
-                if !plan.isInProgress, !downtime.isOngoing { return try reportResult(plan) }
+                if !plan.isInProgress, !downtime.isOngoing { return try await finish(plan) }
                 try await checkReplicas(of: cluster, after: plan, &failures)
                 if let reason = Self.stallReason(plan, in: cluster) {
                     stall = reason
@@ -138,6 +138,13 @@ struct ReplacementMonitor<Plan: MonitoredPlan> {
         // In strict synchronous mode, commits wait for the first replica.
         case .done, .failed, .cancelled: return isCloning ? nil : "the cluster is not accepting writes"
         }
+    }
+
+    private func finish(_ plan: Plan) async throws(ControlError) {
+        if let upgrade = plan as? MajorUpgrade, upgrade.isCommitted {
+            await session.printLinkOutcomes(of: upgrade) { try? await dcs.readLatestCluster(by: session.deadline()) }
+        }
+        try reportResult(plan)
     }
 
     private func reportResult(_ plan: Plan) throws(ControlError) {

@@ -49,7 +49,7 @@ struct ReplacementPrecheck {
         if commitsWillWaitForReplica {
             clusterReport.addFinding(
                 .notice,
-                "synchronous_mode_strict is enabled, so commits will block until the first replica has been reinitialized"
+                "synchronous_mode_strict is enabled, so commits will block until the first replica has the new data"
             )
         }
         if await session.fetchJSON("why", from: leader, within: .seconds(3))?["backup"]?["running"] == true {

@@ -4,10 +4,12 @@ import PatroniClusterModel
 import PatroniSupport
 
 extension ReplacementPrecheck {
-    /// Has all members rehearse the upgrade.
-    mutating func checkUpgrade(_ request: UpgradeRequest, reinitializesManually: Bool) async {
+    /// Has all members rehearse the upgrade. Returns nil if all replicas will take a base backup.
+    mutating func checkUpgrade(_ request: UpgradeRequest, replicas method: ReplicaMethod, reinitializesManually: Bool)
+        async -> ReplicaLinkPlan?
+    {
         if let obstacle = view.cluster.outdatedAgents { clusterReport.findings.append(obstacle) }
-        guard hasPassed else { return }
+        guard hasPassed else { return nil }
         memberReports = await session.requestReports(
             about: .upgrade, body: request.json, from: view.cluster.members,
             within: UpgradeRequest.rehearsalTimeout + .seconds(60))
@@ -23,20 +25,22 @@ extension ReplacementPrecheck {
                 .blocking, "the members are running different major versions of PostgreSQL",
                 hint: "Wait for the previous upgrade to finish.")
         }
-        guard lacksSpaceOnAllReplicas else { return }
+        let linking = planLinks(method)
+        guard lacksSpaceOnAllReplicas, linking == nil else { return linking }
         clusterReport.addFinding(
             reinitializesManually ? .notice : .blocking,
             "no replica has enough disk space for both the old and the new data directory, so the upgraded primary would have no replica",
             hint: reinitializesManually
                 ? "After the upgrade, run \"patronictl reinit\" for one replica."
                 : "Free up disk space on one replica, or use --manual-reinit.")
+        return nil
     }
 
     /// The leader's estimate of the write downtime.
-    var downtimeText: String {
+    func downtimeText(isLinking: Bool) -> String {
         let estimate = memberReports.first { $0.name == view.leaderName }?.report.estimatedDowntime
         return (estimate.map { "\($0.wholeSeconds) s" } ?? "unknown")
-            + (commitsWillWaitForReplica ? ", plus the time of a full base backup" : "")
+            + (commitsWillWaitForReplica && !isLinking ? ", plus the time of a full base backup" : "")
     }
 }
 

@@ -46,6 +46,14 @@ struct UpgradeCommand: ControlCommand {
             """
     )
     var manualReinit = false
+    @Flag(
+        name: .customLong("copy-replicas"),
+        help: "Make every replica take a base backup instead of keeping its table files")
+    var copiesReplicas = false
+    @Flag(
+        name: .customLong("link-last-replica"),
+        help: "Let every replica keep its table files at once, so that no copy of the old cluster remains")
+    var linksLastReplica = false
 
     private var version: Int? { versionText.flatMap { Int($0) } }
 
@@ -53,6 +61,9 @@ struct UpgradeCommand: ControlCommand {
         if goesOn || abort, version == nil, clusterName == nil { (clusterName, versionText) = (versionText, nil) }
         if [check, goesOn, abort].count(where: \.self) > 1 {
             throw ValidationError("--check, --continue and --abort are mutually exclusive options")
+        }
+        if copiesReplicas, linksLastReplica {
+            throw ValidationError("--copy-replicas and --link-last-replica are mutually exclusive options")
         }
         if versionText == nil, !goesOn, !abort {
             throw ValidationError("missing target version: specify the new major version, such as 17")
@@ -79,9 +90,12 @@ struct UpgradeCommand: ControlCommand {
         session.terminal.printLine(
             "Rehearsing the upgrade to PostgreSQL \(version) on all members. Clients are not affected.")
         var precheck = await ReplacementPrecheck(.upgrade, view, monitor.operations, session)
-        await precheck.checkUpgrade(request, reinitializesManually: manualReinit)
+        var plan = MajorUpgrade(request, in: view.cluster)
+        plan.linking = await precheck.checkUpgrade(
+            request, replicas: replicaMethod(retrying: goesOn ? last : nil), reinitializesManually: manualReinit)
+        let downtime = precheck.downtimeText(isLinking: plan.linking != nil)
         try precheck.printResult(
-            ifPassed: "Ready to upgrade to PostgreSQL \(version). Estimated write downtime: \(precheck.downtimeText).")
+            ifPassed: "Ready to upgrade to PostgreSQL \(version). Estimated write downtime: \(downtime).")
         if check { return }
         if !force.isForced {
             try await session.terminal.requireConfirmation(
@@ -91,6 +105,13 @@ struct UpgradeCommand: ControlCommand {
                 """,
                 else: "Aborted upgrade")
         }
-        try await monitor.start(MajorUpgrade(request, in: view.cluster), after: last)
+        try await monitor.start(plan, after: last)
+    }
+
+    /// Without an option, a retry keeps the method of the failed plan.
+    private func replicaMethod(retrying last: MajorUpgrade?) -> ReplicaMethod {
+        if copiesReplicas { return .copy }
+        if linksLastReplica || last?.linking?.linksLastReplica == true { return .linkLastReplica }
+        return last != nil && last?.linking == nil ? .copy : .link
     }
 }

@@ -58,12 +58,15 @@ struct OperationLayer {
             upgradeFiles: services.upgradeFiles, postmaster: ports.server.postmaster,
             bootstrapper: ports.server.bootstrapper, lostWAL: ports.server.lostWAL, callbacks: ports.callbacks,
             time: ports.time)
+        let links = ReplicaLinkCoordinator(
+            config: state.config, cluster: state.cluster, upgradeFiles: services.upgradeFiles, provisioner: provisioner,
+            upgrader: ports.server.upgrader, peers: ports.peers, time: ports.time, log: ports.logger)
         upgrades = ReplacementComponents(
             ports.server.upgrader, plans: services.upgradePlan, lifecycle: postgresLifecycle, provisioner: provisioner,
-            ports: ports, state: state, leadership: leadership, services: services)
+            links: links, ports: ports, state: state, leadership: leadership, services: services)
         restores = ReplacementComponents(
             ports.server.restorer, plans: services.restorePlan, lifecycle: postgresLifecycle, provisioner: provisioner,
-            ports: ports, state: state, leadership: leadership, services: services)
+            links: links, ports: ports, state: state, leadership: leadership, services: services)
         jobDispatcher = JobDispatcher(
             jobRunner: services.jobRunner, lifecycle: postgresLifecycle, promoter: promoter, demoter: demoter,
             switchover: switchover, provisioner: provisioner, divergence: divergenceResolver,
@@ -80,17 +83,18 @@ struct ReplacementComponents<Plan: ReplacementPlan> {
 
     init(
         _ replacer: some DataReplacing<Plan>, plans: ReplacementPlanClient<Plan>, lifecycle: PostgresLifecycle,
-        provisioner: DataProvisioner, ports: AgentPorts, state: StateLayer, leadership: LeadershipLayer,
+        provisioner: DataProvisioner, links: ReplicaLinkCoordinator, ports: AgentPorts, state: StateLayer,
+        leadership: LeadershipLayer,
         services: ServiceLayer
     ) {
         activator = DataActivator(
             cluster: state.cluster, postgres: state.postgres, plans: plans, applier: services.configApplier,
             stateFiles: services.stateFiles, syncReplication: leadership.syncReplication,
             deletionCheck: services.deletionCheck, upgradeFiles: services.upgradeFiles, provisioner: provisioner,
-            replacer: replacer)
+            links: links, replacer: replacer)
         coordinator = ReplacementCoordinator(
             config: state.config, postgres: state.postgres, jobs: state.jobs, requests: state.requests, plans: plans,
-            checks: services.replacementChecks, activator: activator, lifecycle: lifecycle,
+            checks: services.replacementChecks, activator: activator, links: links, lifecycle: lifecycle,
             checkpointer: services.checkpointer, replacer: replacer, postmaster: ports.server.postmaster,
             time: ports.time)
         supervisor = ReplacementSupervisor(

@@ -76,7 +76,7 @@ struct ServiceLayer {
             log: ports.logger)
         upgradeFiles = UpgradeFiles(
             cluster: state.cluster, postgres: state.postgres, applier: configApplier, upgrader: ports.server.upgrader,
-            monitor: ports.server.monitor, time: ports.time)
+            postmaster: ports.server.postmaster, monitor: ports.server.monitor, time: ports.time)
         replacementChecks = ReplacementChecks(
             config: state.config, cluster: state.cluster, restorePlan: restorePlan, upgrader: ports.server.upgrader,
             restorer: ports.server.restorer, time: ports.time)

@@ -94,7 +94,7 @@ final class CycleFinisher {
         if cluster.current != nil, cycle.facts.failsafeResponses == nil { await publisher.publishToDCS() }
         if cluster.current != nil { reboot.startIfNeeded() }
         slotMaintenance.reconcile()
-        upgradeFiles.deleteRedundantDataInBackground()
+        upgradeFiles.startDueWorkInBackground()
         rollbackHandler.rewritePlansInBackground()
         upgrades.startDueWorkInBackground()
         restores.startDueWorkInBackground()

@@ -125,9 +125,9 @@ final class DataProvisioner {
         try await bootstrapper.invalidateDataDirectory()
     }
 
-    func stopReplica() async throws(JobFailure) {
+    func stopReplica(cleanly: Bool = false) async throws(JobFailure) {
         let wasRunning = postgres.status.hasPostmaster
-        try await postmaster.stop(.immediate, by: now + settings.retryTimeout)
+        try await postmaster.stop(cleanly ? .fast : .immediate, by: cleanly ? nil : now + settings.retryTimeout)
         if wasRunning { await callbacks.didStop(as: .replica) }
     }
 }

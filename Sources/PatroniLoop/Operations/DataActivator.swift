@@ -15,17 +15,18 @@ final class DataActivator<Plan: ReplacementPlan> {
     private let deletionCheck: DataDeletionCheck
     private let upgradeFiles: UpgradeFiles
     private let provisioner: DataProvisioner
+    private let links: ReplicaLinkCoordinator
     private let replacer: any DataReplacing<Plan>
 
     init(
         cluster: ClusterCache, postgres: PostgresStateCache, plans: ReplacementPlanClient<Plan>,
         applier: ConfigurationApplier, stateFiles: StateFiles, syncReplication: SyncReplicationManager,
         deletionCheck: DataDeletionCheck, upgradeFiles: UpgradeFiles, provisioner: DataProvisioner,
-        replacer: any DataReplacing<Plan>
+        links: ReplicaLinkCoordinator, replacer: any DataReplacing<Plan>
     ) {
         (self.cluster, self.postgres, self.plans, self.applier) = (cluster, postgres, plans, applier)
         (self.stateFiles, self.syncReplication, self.deletionCheck) = (stateFiles, syncReplication, deletionCheck)
-        (self.upgradeFiles, self.provisioner, self.replacer) = (upgradeFiles, provisioner, replacer)
+        (self.upgradeFiles, self.provisioner, self.links, self.replacer) = (upgradeFiles, provisioner, links, replacer)
     }
 
     var hasReplacedData: Bool { plans.hasReplaced(postgres.latest.directory, in: cluster.lastKnown) }
@@ -45,14 +46,19 @@ final class DataActivator<Plan: ReplacementPlan> {
         }
     }
 
-    /// Replaces this replica's previous data with a base backup of the leader. The previous data is kept until the
-    /// backup is complete. If there is no room for both, it is deleted only if `allowsDeletion` is true or it is redundant.
+    /// Replaces this replica's previous data with a base backup of the leader, unless it can link its files into an
+    /// upgraded cluster. The previous data is kept until the backup is complete.
+    ///
+    /// If there is no room for both, it is deleted only if `allowsDeletion` is true or it is redundant.
     func rebuildReplica(allowsDeletion: Bool, isolation: isolated any Actor = #isolation) async throws(JobFailure) {
         guard let state = cluster.current, let plan = Plan.current(in: state), plan.allowsCloning,
             let leader = state.leaderMember
         else { throw JobFailure("no primary is running the new data") }
         if let reason = await deletionCheck.reasonToKeepData(cloningFrom: .leader(leader.name)) {
             throw JobFailure(reason)
+        }
+        if !allowsDeletion, let upgrade = plan as? MajorUpgrade, try await links.stageLinkedData(of: leader, upgrade) {
+            return try await activate()
         }
         var deletion: OldDataDeletion = allowsDeletion ? .requestedByOperator : .forbidden
         if !allowsDeletion, await upgradeFiles.isUpgradedReplicaRunning(in: state) { deletion = .allowedIfRedundant }

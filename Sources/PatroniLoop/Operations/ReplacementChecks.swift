@@ -45,7 +45,11 @@ final class ReplacementChecks {
         guard let state = try? await restorePlan.readCluster() else {
             return PrecheckReport(blockedBy: "could not read the current state from the DCS")
         }
-        return await check(MajorUpgrade(request), in: state, with: upgrader)
+        var report = await check(MajorUpgrade(request), in: state, with: upgrader)
+        guard report.hasPassed else { return report }
+        let leader = state.leaderName == config.memberName ? nil : state.leaderMember
+        (report.supportsLinks, report.linkObstacle) = (true, await upgrader.linker.obstacle(following: leader))
+        return report
     }
 
     func respond(to request: MemberRestoreRequest) async -> PrecheckReport {

@@ -18,6 +18,7 @@ final class ReplacementCoordinator<Plan: ReplacementPlan> {
     private let plans: ReplacementPlanClient<Plan>
     private let checks: ReplacementChecks
     private let activator: DataActivator<Plan>
+    private let links: ReplicaLinkCoordinator
     private let lifecycle: PostgresLifecycle
     private let checkpointer: Checkpointer
     private let replacer: any DataReplacing<Plan>
@@ -27,12 +28,14 @@ final class ReplacementCoordinator<Plan: ReplacementPlan> {
     init(
         config: ActiveConfiguration, postgres: PostgresStateCache, jobs: JobStatus, requests: RequestQueue,
         plans: ReplacementPlanClient<Plan>, checks: ReplacementChecks, activator: DataActivator<Plan>,
-        lifecycle: PostgresLifecycle, checkpointer: Checkpointer, replacer: any DataReplacing<Plan>,
+        links: ReplicaLinkCoordinator, lifecycle: PostgresLifecycle, checkpointer: Checkpointer,
+        replacer: any DataReplacing<Plan>,
         postmaster: any PostmasterControl, time: any TimeSource
     ) {
         (self.config, self.postgres, self.jobs, self.requests) = (config, postgres, jobs, requests)
         (self.plans, self.checks, self.activator, self.lifecycle) = (plans, checks, activator, lifecycle)
         (self.checkpointer, self.replacer, self.postmaster, self.time) = (checkpointer, replacer, postmaster, time)
+        self.links = links
     }
 
     /// Runs the steps of a job on the stored plan. It does nothing if the rules have decided on an outdated plan.
@@ -85,6 +88,7 @@ final class ReplacementCoordinator<Plan: ReplacementPlan> {
             next = try await perform(for: &stored) { [replacer, plan = stored] _ throws(JobFailure) in
                 try await replacer.convert(plan)
             }
+            if let upgrade = next as? MajorUpgrade { next = await links.choosingReserve(for: upgrade) as? Plan ?? next }
         case .commit: try await plans.update(&stored, to: next)
         case .activate:
             try await postmaster.stop(.immediate, by: time.now + config.settings.retryTimeout)

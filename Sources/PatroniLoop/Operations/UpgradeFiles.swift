@@ -1,4 +1,4 @@
-// The files that remain to be changed after a major upgrade: the choice of binaries, and the copy of the old data.
+// The files that remain to be changed after a major upgrade: the binaries, the copy of the old data and the bundle.
 
 import PatroniClusterModel
 import PatroniHA
@@ -9,20 +9,24 @@ import SystemPackage
 
 final class UpgradeFiles {
     private var replicaProgress = UpgradedReplicaTracker()
+    private var planOfLastRestartPoint: MajorUpgrade?
+    private var deletedBundle: UpgradeBundle?
 
     private let cluster: ClusterCache
     private let postgres: PostgresStateCache
     private let applier: ConfigurationApplier
     private let upgrader: any MajorUpgrading
+    private let postmaster: any PostmasterControl
     private let monitor: any ServerMonitoring
     private let time: any TimeSource
 
     init(
         cluster: ClusterCache, postgres: PostgresStateCache, applier: ConfigurationApplier,
-        upgrader: any MajorUpgrading, monitor: any ServerMonitoring, time: any TimeSource
+        upgrader: any MajorUpgrading, postmaster: any PostmasterControl, monitor: any ServerMonitoring,
+        time: any TimeSource
     ) {
         (self.cluster, self.postgres, self.applier) = (cluster, postgres, applier)
-        (self.upgrader, self.monitor, self.time) = (upgrader, monitor, time)
+        (self.upgrader, self.postmaster, self.monitor, self.time) = (upgrader, postmaster, monitor, time)
     }
 
     /// Returns the directory with the binaries of the cluster's new version, or nil if the binaries in use are suitable.
@@ -52,11 +56,27 @@ final class UpgradeFiles {
         return false
     }
 
-    /// Deletes the pre-upgrade data once a replica has made it redundant. It is called at the end of every cycle.
-    func deleteRedundantDataInBackground() {
-        guard postgres.latest.hasPreUpgradeDataCopy, postgres.status.running != nil, let state = cluster.current,
-            !replicaProgress.caughtUpReplicas(in: state).isEmpty
-        else { return }
-        Task { [upgrader] in await upgrader.deletePreUpgradeData() }
+    /// It is called at the end of every cycle.
+    func startDueWorkInBackground() {
+        guard let server = postgres.status.running, let state = cluster.current, let plan = state.upgrade else {
+            return
+        }
+        if postgres.latest.hasPreUpgradeDataCopy, !replicaProgress.caughtUpReplicas(in: state).isEmpty {
+            Task { [upgrader] in await upgrader.deletePreUpgradeData() }
+        }
+        // A replica flushes its buffers while pg_upgrade is running, so that its shutdown does not extend the downtime.
+        if plan.step == .runPgUpgrade, plan.linking != nil, !server.isPrimary, plan != planOfLastRestartPoint {
+            planOfLastRestartPoint = plan
+            Task { [upgrader, postmaster] in
+                await upgrader.linker.report(method: nil)
+                try? await postmaster.checkpoint(by: .distantFuture)
+            }
+        }
+        if let bundle = plan.linking?.bundle, bundle != deletedBundle, plan.step == .done, state.members.count > 1,
+            state.members.allSatisfy({ $0.hasTimeline(after: plan) })
+        {
+            deletedBundle = bundle
+            Task { [upgrader] in await upgrader.linker.deleteBundle() }
+        }
     }
 }

@@ -53,6 +53,24 @@ package protocol MajorUpgrading: DataReplacing where Plan == MajorUpgrade {
     func useBinaries(in directory: FilePath) async throws(JobFailure)
     /// The caller must first verify that the upgraded cluster has an up-to-date replica.
     func deletePreUpgradeData() async
+
+    var linker: any ReplicaLinking { get }
+    /// Stages the upgraded cluster from the leader's bundle and this replica's own table files. PostgreSQL must be stopped.
+    /// The old data is intact until the activation, and unusable afterwards.
+    func stageLinkedData(of leader: Member, _ plan: MajorUpgrade, _ bundle: UpgradeBundle) async throws(JobFailure)
+}
+
+/// The steps around ``MajorUpgrading/stageLinkedData(of:_:_:)``. Each error is a reason to take a base backup instead.
+package protocol ReplicaLinking: Sendable {
+    /// Returns why this member could not link its files, or nil. `leader` is nil on the leader itself.
+    func obstacle(following leader: Member?) async -> String?
+    /// Waits until a running replica has replayed the old primary's shutdown checkpoint, as long as it makes progress.
+    func replay(to bundle: UpgradeBundle) async throws(JobFailure)
+    /// Throws unless the stopped replica's files are those of the old primary's shutdown checkpoint.
+    func verifyStoppedReplica(for bundle: UpgradeBundle) async throws(JobFailure)
+    /// Sets ``ServerDiagnosticConditions/rebuildMethod``.
+    func report(method: String?) async
+    func deleteBundle() async
 }
 
 /// A restore keeps the previous data for an undo. Only ``deletePreviousData()`` deletes it.

@@ -15,7 +15,7 @@ package struct ServerDiagnosticConditions: Sendable, Hashable {
     /// Whether each permanent logical slot of this member is usable.
     package var permanentLogicalSlots: [String: Bool] = [:]
     package var rebuild: RebuildProgress?
-    /// The method of the latest rebuild, with the reason for it. Nil unless backups are set up.
+    /// The method of the latest rebuild, with the reason for it. Nil if there was no choice of methods.
     package var rebuildMethod: String?
 
     package init(

@@ -7,7 +7,7 @@ import SystemPackage
 
 /// Records that the data directory has been replaced since a leader last added this member to `/sync`. The new data might
 /// lack commits that the previous data had.
-enum UnconfirmedCloneMarker {
+package enum UnconfirmedCloneMarker {
     private static func path(in data: FilePath) -> FilePath { AgentFile.unconfirmedClone.path(in: data) }
 
     /// Whether the directory contains a base backup that PostgreSQL has not started on, whichever tool has restored it.
@@ -15,7 +15,7 @@ enum UnconfirmedCloneMarker {
 
     static func exists(in data: FilePath) -> Bool { FileReading.exists(path(in: data)) }
 
-    static func write(in data: FilePath) throws(FileError) {
+    package static func write(in data: FilePath) throws(FileError) {
         try AtomicFile.write(
             path(in: data),
             "This data directory is a new copy, so it might lack commits that /sync attributes to this member.\n",

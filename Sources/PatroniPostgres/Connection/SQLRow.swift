@@ -20,14 +20,30 @@ package struct SQLRow: Sendable, Hashable {
     package func bool(_ name: String) -> Bool { self[name] == "t" }
 
     /// Decodes a column produced by `encode(…, 'hex')`. Returns nil if the value is not hexadecimal.
-    func hexDecodedBytes(_ name: String) -> [UInt8]? {
-        guard let digits = self[name]?.map(\.hexDigitValue), digits.count.isMultiple(of: 2) else { return nil }
-        var bytes: [UInt8] = []
-        for index in stride(from: 0, to: digits.count, by: 2) {
-            guard let high = digits[index], let low = digits[index + 1] else { return nil }
-            bytes.append(UInt8(high << 4 | low))
+    package func hexDecodedBytes(_ name: String) -> [UInt8]? {
+        guard var text = self[name], text.utf8.count.isMultiple(of: 2) else { return nil }
+        var isValid = true
+        // Columns have megabytes, so the loop avoids `Character` and generic iteration.
+        let bytes = text.withUTF8 { digits in
+            [UInt8](unsafeUninitializedCapacity: digits.count / 2) { buffer, count in
+                guard let input = digits.baseAddress, let output = buffer.baseAddress else { return }
+                let total = digits.count / 2
+                while count < total {
+                    let (high, low) = (Self.hexValue(input[2 * count]), Self.hexValue(input[2 * count + 1]))
+                    if high > 15 || low > 15 { isValid = false }
+                    output[count] = high &* 16 &+ low
+                    count += 1
+                }
+            }
         }
-        return bytes
+        return isValid ? bytes : nil
+    }
+
+    /// Returns a value above 15 if the byte is not a hexadecimal digit.
+    private static func hexValue(_ digit: UInt8) -> UInt8 {
+        if digit >= 0x30, digit <= 0x39 { return digit - 0x30 }
+        let letter = digit | 0x20
+        return letter >= 0x61 && letter <= 0x66 ? letter - 0x57 : 16
     }
 
     /// Decodes a column produced by ``epochMicrosecondsSQL(_:)``.

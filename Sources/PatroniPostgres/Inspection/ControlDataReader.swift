@@ -71,26 +71,38 @@ package struct ControlDataReader: Sendable {
     private static func readBlocking(_ directory: FilePath) -> Result<ControlData, ControlFile.ParseError> {
         do throws(FileError) {
             let found = ControlFile.parse(try FileReading.bytes(directory.appending("global/pg_control"), limit: 16384))
-            return found.map { isUnstartedBackup(directory, $0) ? $0.withStartingUpState : $0 }
+            return found.map { correctingUnstartedCopy($0, in: directory) }
         } catch {
             return .failure(.file(error.description))
         }
     }
 
-    /// Returns whether the directory is a base backup that has never been started. Its control file still shows the
-    /// state of the source server. This call blocks.
-    private static func isUnstartedBackup(_ directory: FilePath, _ control: ControlData) -> Bool {
-        control.state == .inProduction && FileReading.exists(directory.appending("backup_label"))
-            && !FileReading.exists(directory.appending("postmaster.pid"))
+    /// The control file of a copy that has never been started still shows the state of the source server. That applies to
+    /// a base backup, and to a replica that has linked its files into an upgraded cluster. This call blocks.
+    private static func correctingUnstartedCopy(_ control: ControlData, in directory: FilePath) -> ControlData {
+        func has(_ name: String) -> Bool { FileReading.exists(directory.appending(name)) }
+        var copy = control
+        if control.state == .inProduction, has("backup_label"), !has("postmaster.pid") {
+            copy.state = .startingUp
+        } else if control.state == .shutDown, !has("postmaster.opts"), has("standby.signal"),
+            UnconfirmedCloneMarker.exists(in: directory)
+        {
+            copy.state = .shutDownInRecovery
+            (copy.minimumRecoveryEnd, copy.minimumRecoveryTimeline) = (control.checkpoint, control.timeline)
+        }
+        return copy
     }
 
     /// Returns all labels and values that pg_controldata prints, in order (HA-082).
-    package func pgControldataOutput(by deadline: Moment) async throws(ControlDataError) -> [(
-        label: String, value: String
-    )] {
+    package func pgControldataOutput(environment: [String: String] = [:], by deadline: Moment)
+        async throws(ControlDataError) -> [(
+            label: String, value: String
+        )]
+    {
         let result: ProgramResult
         do throws(ProgramError) {
-            result = try await binaries.run(.controlData, [dataDirectory.string], english: true, by: deadline)
+            result = try await binaries.run(
+                .controlData, [dataDirectory.string], environment: environment, english: true, by: deadline)
         } catch { throw ControlDataError(error.description) }
         guard result.isSuccess else { throw ControlDataError("pg_controldata failed: \(result.errorSummary)") }
         // pg_controldata prints the values despite a wrong checksum, but PostgreSQL refuses to start.
@@ -113,9 +125,10 @@ package struct ControlDataReader: Sendable {
                 "could not parse the output of pg_controldata: missing system identifier or unknown cluster state")
         }
         let directory = dataDirectory
-        let isCopy = await offPool(by: deadline) { () -> Bool in Self.isUnstartedBackup(directory, data) }
-        guard let isCopy else { throw ControlDataError("timed out reading data directory \"\(dataDirectory)\"") }
-        return isCopy ? data.withStartingUpState : data
+        guard let corrected = await offPool(by: deadline, { Self.correctingUnstartedCopy(data, in: directory) }) else {
+            throw ControlDataError("timed out reading data directory \"\(dataDirectory)\"")
+        }
+        return corrected
     }
 
     private enum DirectoryContents: Sendable {
@@ -156,12 +169,6 @@ package struct ControlDataReader: Sendable {
 }
 
 extension ControlData {
-    fileprivate var withStartingUpState: Self {
-        var copy = self
-        copy.state = .startingUp
-        return copy
-    }
-
     /// Parses pg_controldata output with English labels.
     init?(controlDataLines lines: [String: String]) {
         guard let identifier = lines["Database system identifier"].flatMap(SystemIdentifier.init),

@@ -54,6 +54,8 @@ final class SimulationWorld: @unchecked Sendable {
     var statusReplyHandlers: [Int: (PeerResponse?) -> Void] = [:]
     var failsafeReplyHandlers: [Int: (FailsafeReply.Response) -> Void] = [:]
     var lastRequestID = 0
+    /// Each upgraded cluster as it was before it accepted clients.
+    var upgradeBundles: [SystemIdentifier: ModelDataDirectory] = [:]
 
     init(_ plan: SimulationPlan, configurationCache: SimulatedConfigurationCache) {
         self.plan = plan

@@ -86,8 +86,13 @@ struct OperationDriver: Sendable {
         // The operator reads the report and confirms.
         await time.sleep(until: time.now + world.random.duration(.zero...(.seconds(4))))
         if kind == .upgrade {
-            try await operations.submit(
-                MajorUpgrade(upgrade, in: cluster), after: cluster.upgrade, under: try await claim(kind))
+            var plan = MajorUpgrade(upgrade, in: cluster)
+            // Every third upgrade uses base backups, and every third keeps no reserve.
+            if upgrade.version % 3 != 0 {
+                let members = cluster.members.map(\.name)
+                plan.linking = ReplicaLinkPlan(members: members, linksLastReplica: upgrade.version % 3 == 1)
+            }
+            try await operations.submit(plan, after: cluster.upgrade, under: try await claim(kind))
         } else {
             let plan = ClusterRestore(restore, of: identifier, at: time.wallTime, after: cluster.restore)
             try await operations.submit(plan, after: cluster.restore, under: try await claim(kind))

@@ -13,6 +13,7 @@ struct ModelStagedData {
     var files: ModelDataDirectory?
     /// The timeline that a prepared upgrade will start on.
     var timeline: Timeline?
+    var isLinked = false
 }
 
 struct SimulatedDataReplacer<Plan: ReplacementPlan>: DataReplacing {
@@ -79,6 +80,8 @@ struct SimulatedDataReplacer<Plan: ReplacementPlan>: DataReplacing {
             staged = ModelStagedData(state: .converted(files.systemIdentifier), files: files)
             var upgrade = upgrade.activatingDatabase(files.systemIdentifier, insteadOf: old.systemIdentifier)
             upgrade.oldTimeline = old.wal.timeline
+            upgrade.linking?.bundle = SimulatedReplicaLinker.bundle(from: old, to: files)
+            world.upgradeBundles[files.systemIdentifier] = files
             committed = upgrade
         }
         guard let committed = committed as? Plan else { throw JobFailure("no data is staged") }
@@ -120,9 +123,10 @@ struct SimulatedDataReplacer<Plan: ReplacementPlan>: DataReplacing {
         try server.withPostgresServers { servers throws(ModelFailure) in
             try servers.replaceData(on: server.id, with: files, at: world.now)
         }
-        staged = nil
         // As on a real member, the new data directory does not have the agent's state files.
         world.members[server.member].removeStateFiles()
+        world.members[server.member].isUnconfirmedClone = staged?.isLinked == true
+        staged = nil
         server.log("the staged data of the \(Plan.kind.name) has replaced the data directory")
         world.recordOperationStep()
     }
@@ -140,6 +144,25 @@ extension SimulatedDataReplacer: MajorUpgrading where Plan == MajorUpgrade {
     func findBinaries(_ request: UpgradeRequest, by deadline: Moment) async throws(JobFailure) -> FilePath? { nil }
     func useBinaries(in directory: FilePath) async throws(JobFailure) {}
     func deletePreUpgradeData() async {}
+
+    var linker: any ReplicaLinking { SimulatedReplicaLinker(server: server) }
+
+    func stageLinkedData(of leader: Member, _ plan: Plan, _ bundle: UpgradeBundle) async throws(JobFailure) {
+        try await linker.verifyStoppedReplica(for: bundle)
+        try await work(for: .milliseconds(200)...(.seconds(2)))
+        guard let source = world.postgresServers.server(named: leader.name),
+            var files = plan.newSystemIdentifier.flatMap({ world.upgradeBundles[$0] }), leader.name == plan.leader
+        else { throw JobFailure("the leader has no bundle") }
+        let current = try server.withPostgresServers { servers throws(ModelFailure) in
+            try servers.baseBackup(of: source, for: server.id, at: world.now)
+        }
+        guard current.wal.contains(files.wal.promotionID) else { throw JobFailure("the leader has other data") }
+        (files.state, files.wal) = (.shutDownInRecovery, current.wal)
+        (files.minimumRecoveryEnd, files.minimumRecoveryTimeline) = (files.checkpoint, files.checkpointTimeline)
+        files.newestTimelineWithHistoryFile = current.newestTimelineWithHistoryFile
+        staged = ModelStagedData(state: .converted(files.systemIdentifier), files: files, isLinked: true)
+        server.log("the replica has linked its files")
+    }
 }
 
 extension SimulatedDataReplacer: ClusterRestoring where Plan == ClusterRestore {

@@ -39,6 +39,6 @@ extension ModelPostgresServers {
     mutating func replaceData(on id: ServerID, with files: ModelDataDirectory, at moment: Moment) throws(ModelFailure) {
         try removeData(on: id, at: moment)
         installDataDirectory(files, on: id.index, retainingWALFrom: files.checkpoint)
-        if !files.hasBackupLabel { servers[id.index].ownPromotionID = files.wal.promotionID }
+        if files.state == .shutDown, !files.hasBackupLabel { servers[id.index].ownPromotionID = files.wal.promotionID }
     }
 }

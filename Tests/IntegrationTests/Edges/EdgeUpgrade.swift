@@ -154,9 +154,9 @@ extension IntegrationTests {
                 // A sparse file makes the data larger than the free space.
                 let inflate = "truncate -s $(df --output=size -B1 . | tail -n 1) data/base/1/999999"
                 for member in [first, second] { try await UpgradeScenario.shell(on: member, inflate) }
-                let refusal = try await scenario.upgrade()
+                let refusal = try await scenario.upgrade("--force --copy-replicas")
                 #expect(!refusal.succeeded && refusal.output.contains("--manual-reinit"), "\(refusal)")
-                #expect(try await scenario.upgrade("--force --manual-reinit").succeeded)
+                #expect(try await scenario.upgrade("--force --copy-replicas --manual-reinit").succeeded)
                 for member in [first, second] {
                     try await eventually("\(member.name) waits") {
                         try await member.rest("GET", "/why").body.contains("while keeping the old data") ? true : nil
@@ -192,7 +192,8 @@ extension IntegrationTests {
             }
         }
 
-        @Test func `tablespaces, a linked data directory and a separate config_dir are kept`() async throws {
+        @Test(arguments: ["--copy-replicas", "--link-last-replica"])
+        func `tablespaces, a linked data directory and a separate config_dir are kept`(option: String) async throws {
             var options = ClusterOptions()
             options.dynamic.append("synchronous_mode: true")
             let configure: (TestCluster) async throws -> Void = { cluster in
@@ -212,8 +213,9 @@ extension IntegrationTests {
                 try await primary.sql("CREATE TABLE spaced TABLESPACE space AS SELECT 7 AS n")
                 try await UpgradeScenario.shell(on: replica, "rm -r data/*")
                 try await scenario.cluster.becomeHealthy()
-                let result = try await scenario.upgrade()
+                let result = try await scenario.upgrade("--force \(option)")
                 #expect(result.succeeded, "\(result)")
+                #expect(result.output.contains("pg1: linked") == (option == "--link-last-replica"), "\(result)")
                 try await scenario.expectAllRows(on: 17)
                 for member in [primary, replica] {
                     #expect(try await member.sql("TABLE spaced") == "7")

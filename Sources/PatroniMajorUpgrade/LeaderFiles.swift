@@ -1,0 +1,52 @@
+// Reads files in the leader's data directory through an authenticated PostgreSQL connection.
+
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniPlatform
+import PatroniPorts
+import PatroniPostgres
+import PatroniSupport
+
+/// It requires only the privileges of pg_rewind.
+struct LeaderFiles: Sendable {
+    private static let timeout = Duration.seconds(120)
+    private static let query = """
+        SELECT pg_catalog.encode(pg_catalog.pg_read_binary_file($1, $2::bigint, $3::bigint, true), 'hex') AS bytes,
+               pg_catalog.current_setting('data_checksums') AS checksums
+        """
+
+    let hasChecksums: Bool
+    private let session: SQLConnection
+    private let time: any TimeSource
+
+    /// Connects as the rewind user, or else as the superuser.
+    init(of leader: ServerAddress, for server: LocalServer, time: any TimeSource) async throws(JobFailure) {
+        var failures: [String] = []
+        for user in [server.settings.rewind, server.settings.superuser].compactMap(\.self) {
+            let deadline = time.now + .seconds(30)
+            do throws(SQLError) {
+                let login = ConnectionString(to: leader, as: user, database: server.settings.database)
+                let session = try await SQLConnection.open(login, by: deadline, time: time)
+                let row = try await session.query(Self.query, ["PG_VERSION", "0", "1"], by: deadline).first
+                (self.session, self.time, hasChecksums) = (session, time, row?["checksums"] == "on")
+                return
+            } catch { failures.append("\(error)") }
+        }
+        throw JobFailure(
+            "could not read files on the leader as the rewind user or the superuser: \(failures.joined(separator: "; "))"
+        )
+    }
+
+    /// The result is shorter than `count` at the end of the file.
+    func read(_ path: String, from offset: Int, count: Int) async throws(JobFailure) -> [UInt8] {
+        let row: SQLRow?
+        do throws(SQLError) {
+            let parameters = [path, String(offset), String(count)]
+            row = try await session.query(Self.query, parameters, by: time.now + Self.timeout).first
+        } catch { throw JobFailure("could not read \"\(path)\" on the leader: \(error)") }
+        guard let bytes = row?.hexDecodedBytes("bytes") else { throw JobFailure("the leader has no file \"\(path)\"") }
+        return bytes
+    }
+
+    func close() async { await session.close() }
+}
