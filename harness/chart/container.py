@@ -45,7 +45,7 @@ class Container:
         self.log = self._directory / 'log'
         spec = pod['spec']
         container = next(entry for entry in spec['containers'] + spec.get('initContainers', []) if entry['name'] == name)
-        self.command: list[str] = container.get('command', ['entrypoint', 'patroni'])
+        self.command: list[str] = container.get('command', ['entrypoint', 'patroni']) + container.get('args', [])
         self.user, self.group = (spec['securityContext'].get(key, 999) for key in ('runAsUser', 'runAsGroup'))
         self.rest_port, self.postgres_port = free_port(), free_port()
         self.variables = {

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 54d8ff5c9f3e4d1a
+# Rendered by scripts/render-charts from chart fa322837ddd4db34
 ---
 # Source: patroni/templates/policies.yaml
 apiVersion: networking.k8s.io/v1
@@ -704,7 +704,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: 'batman-labels-a7a7a'
+  name: 'batman-labels-e6d2e'
   labels:
     application: patroni
     cluster-name: "batman"
@@ -742,8 +742,8 @@ spec:
       - name: switch
         image: "registry.example.org/db/patroni:17"
         imagePullPolicy: "Always"
-        command:
-        - sh
+        command: [sh]
+        args:
         - -c
         - |
           command -v "$0" > /dev/null && exec "$0" "$@"

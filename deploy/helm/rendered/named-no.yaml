@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 54d8ff5c9f3e4d1a
+# Rendered by scripts/render-charts from chart fa322837ddd4db34
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -789,7 +789,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: 'no-labels-95a73'
+  name: 'no-labels-d71eb'
   labels:
     application: patroni
     cluster-name: "no"
@@ -819,8 +819,8 @@ spec:
       - name: switch
         image: "patroni:latest"
         imagePullPolicy: "IfNotPresent"
-        command:
-        - sh
+        command: [sh]
+        args:
         - -c
         - |
           command -v "$0" > /dev/null && exec "$0" "$@"

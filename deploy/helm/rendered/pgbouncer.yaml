@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 54d8ff5c9f3e4d1a
+# Rendered by scripts/render-charts from chart fa322837ddd4db34
 ---
 # Source: patroni/templates/policies.yaml
 apiVersion: networking.k8s.io/v1
@@ -701,7 +701,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: 'demo-labels-b1667'
+  name: 'demo-labels-d51d7'
   labels:
     application: patroni
     cluster-name: "demo"
@@ -731,8 +731,8 @@ spec:
       - name: switch
         image: "patroni:latest"
         imagePullPolicy: "IfNotPresent"
-        command:
-        - sh
+        command: [sh]
+        args:
         - -c
         - |
           command -v "$0" > /dev/null && exec "$0" "$@"

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 54d8ff5c9f3e4d1a
+# Rendered by scripts/render-charts from chart fa322837ddd4db34
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -549,7 +549,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: 'tenant-a-labels-66cea'
+  name: 'tenant-a-labels-64302'
   labels:
     application: patroni
     cluster-name: "tenant-a"
@@ -579,8 +579,8 @@ spec:
       - name: switch
         image: "patroni:latest"
         imagePullPolicy: "IfNotPresent"
-        command:
-        - sh
+        command: [sh]
+        args:
         - -c
         - |
           command -v "$0" > /dev/null && exec "$0" "$@"

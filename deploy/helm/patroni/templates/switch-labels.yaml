@@ -30,8 +30,8 @@ spec:
   - name: switch
     image: {{ printf "%s:%s" .Values.image.repository .Values.image.tag | quote }}
     imagePullPolicy: {{ .Values.image.pullPolicy | quote }}
-    command:
-    - sh
+    command: [sh]
+    args:
     - -c
     - |
       command -v "$0" > /dev/null && exec "$0" "$@"
