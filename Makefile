@@ -14,7 +14,7 @@ STATIC = -c release --static-swift-stdlib --scratch-path .build-release -Xcc '-f
 
 include Tests/tiers.mk
 
-.PHONY: test-all test-extended test-servers help charts image build build-tests release release-check package dist dist-arm64 test-dist test-package test-machines test test-lab test-soak test-restores soak soak-compare soak-sanitized unit tidy only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate simulate-regressions simulate-modes unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
+.PHONY: test-all test-extended test-servers help charts image build build-tests release release-check package dist dist-arm64 test-dist test-package test-machines test test-lab test-soak test-restores test-major-upgrades soak soak-compare soak-sanitized unit tidy only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate simulate-regressions simulate-modes unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-22s%s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -111,6 +111,10 @@ test-restores: install-dependencies build ## random restores with Debian's oldes
 	    PG_BINDIR=$$(scripts/install-postgres $${pair%:*} $$folder/$${pair%:*}) PATH=$$folder/$${pair#*:}/pgbackrest:$$PATH \
 	        scripts/test-restores --rounds $${ROUNDS:-25}; \
 	done
+
+test-major-upgrades: install-dependencies build ## major upgrades with linked replicas under writes and faults (root; SEEDS=1-50)
+	scripts/test-major-upgrades --control
+	scripts/test-major-upgrades --jobs 2 --seeds $${SEEDS:-1-50}
 
 soak: install-dependencies release ## real clusters under random, overlapping faults (root; SOAK='--hours 3', OLD=DIR; docs/dev/soak.md)
 	@scripts/python-patroni $(PATRONI_TEST_VENV)
