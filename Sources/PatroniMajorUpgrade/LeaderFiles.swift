@@ -33,7 +33,10 @@ struct LeaderFiles: Sendable {
             } catch { failures.append("\(error)") }
         }
         throw JobFailure(
-            "could not read files on the leader as the rewind user or the superuser: \(failures.joined(separator: "; "))"
+            """
+            it could not read files on the leader as the rewind user or the superuser: \
+            \(failures.joined(separator: "; ")). HINT: Set up a rewind user, and admit it in pg_hba.
+            """
         )
     }
 

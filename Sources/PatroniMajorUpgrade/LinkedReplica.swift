@@ -40,6 +40,9 @@ struct LinkedReplica: Sendable {
         let tablespaces = try await runFileOperation { () throws(FileError) -> [FilePath] in
             try GroupAccess.createFile(staged.appending("standby.signal"))
             try UnconfirmedCloneMarker.write(in: staged)
+            // After a failover, the other replicas fetch the bundle from this member.
+            try FileOwnership.setMode(GroupAccess.fileMode(in: staged), of: archive)
+            try DurableFile.move(archive, to: AgentFile.upgradeBundle.path(in: staged))
             return try layout.externalDirectories(.tablespace)
         }
         // One call for each file system is much faster than one for each of thousands of catalog files.

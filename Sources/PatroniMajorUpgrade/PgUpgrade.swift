@@ -91,7 +91,10 @@ struct PgUpgrade: Sendable {
             guard file.extension == "log", file.stem?.hasPrefix("pg_upgrade_") == true else { return [] }
             let end = (try? FileReading.tail(of: file, atMost: 4096)) ?? []
             let text = String(decoding: end, as: UTF8.self)
-            guard let error = Self.errorLines(text).last else { return [] }
+            // After the first failure, pg_upgrade stops its server, which ends the other jobs with this error.
+            guard let error = Self.errorLines(text).last, !error.contains("due to administrator command") else {
+                return []
+            }
             // pg_restore reports the object on a separate line, and the file name contains the database's OID.
             let object = text.split(whereSeparator: \.isNewline).last { $0.contains("from TOC entry") }
             guard let object, let oid = file.stem?.split(separator: "_").last else { return [error] }

@@ -44,6 +44,7 @@ final class ReplicaLinker {
             let server = try await requireUndelayedServer()
             guard let leader else { return nil }
             guard let address = leader.endpoint.map(ServerAddress.init) else { return "the leader has no address" }
+            if await query(Self.replayQuery, "0/0")?.bool("paused") == true { return "its replay is paused" }
             let files = try await LeaderFiles(of: address, for: server, time: time)
             await files.close()
             let hasChecksums = try await readFingerprint()["Data page checksum version"] != "0"
@@ -76,7 +77,10 @@ final class ReplicaLinker {
         try await readFingerprint().requireReplica(matching: bundle.finalControlValues)
     }
 
-    func report(method: String?) { progress.method = method.map(Redaction.redactText) }
+    func report(method: String?, isTentative: Bool) {
+        if let method, isTentative { return progress.attempt(method: method) }
+        progress.method = method.map(Redaction.redactText)
+    }
 
     func deleteBundle() async {
         let file = AgentFile.upgradeBundle.path(in: instance.settings.dataDirectory)

@@ -104,16 +104,7 @@ struct UpgradeFacts: Sendable {
                 .notice, "parameter defaults that change in PostgreSQL \(new): \(changed.joined(separator: ", "))")
         }
         report.addFinding(.ok, "data checksums will remain \(initdbSettings.hasChecksums ? "enabled" : "disabled")")
-        if !inactivePhysicalSlots.isEmpty {
-            report.addFinding(
-                .notice,
-                """
-                these physical replication slots are inactive: \(inactivePhysicalSlots.joined(separator: ", ")). HINT: \
-                A member might be down. Before you start that member again, install PostgreSQL \(new) and this release \
-                of patroni-swift on its node.
-                """
-            )
-        }
+        report.inactivePhysicalSlots = inactivePhysicalSlots
         if version >= 17, !subscriptions.isEmpty {
             report.addFinding(.ok, "these subscriptions will be migrated: \(subscriptions.joined(separator: ", "))")
         }

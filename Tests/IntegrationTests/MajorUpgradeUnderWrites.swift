@@ -50,6 +50,7 @@ extension IntegrationTests {
                     "NOTICE: the upgrade DISABLES these subscriptions",
                     "\"ALTER EXTENSION … UPDATE\" for these extensions: pg_stat_statements",
                     "pg2 will take a base backup, because it is a delayed replica", "pg1: linked its own table files",
+                    "pg2: base backup",
                 ] {
                     #expect(result.output.contains(advice), "\(result)")
                 }

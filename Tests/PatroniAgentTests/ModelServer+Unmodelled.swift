@@ -85,7 +85,7 @@ extension UnsupportedReplacer: ReplicaLinking {
     func obstacle(following leader: Member?) async -> String? { failure.explanation }
     func replay(to bundle: UpgradeBundle) async throws(JobFailure) { throw failure }
     func verifyStoppedReplica(for bundle: UpgradeBundle) async throws(JobFailure) { throw failure }
-    func report(method: String?) async {}
+    func report(method: String?, isTentative: Bool) async {}
     func deleteBundle() async {}
 }
 

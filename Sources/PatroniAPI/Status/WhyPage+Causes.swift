@@ -18,6 +18,7 @@ extension WhyPage {
             page["rebuild"] = snapshot.diagnosticConditions.rebuild?.json
         }
         page["rebuild_method"] = snapshot.diagnosticConditions.rebuildMethod.map(JSON.string)
+        if snapshot.diagnosticConditions.isRebuildMethodTentative { page["rebuild_method_tentative"] = true }
         if snapshot.backupReplay != nil { page["replaying_backup"] = true }
         page["dcs_write_error"] = snapshot.dcsWriteError.map(JSON.string)
         page["state_since"] = stateSince.map { .string($0.iso8601()) }

@@ -174,7 +174,8 @@ package struct Assessment: Sendable {
         }
         let leaderRuns = leader.map { facts.responses[$0.name]?.requestError == nil && $0.state != "stopped" } ?? false
         let isArchiveOnly = facts.cluster.member(name)?.tags.isArchiveOnly ?? false
-        let lacksStream = leaderRuns && row.state != "streaming" && !isArchiveOnly
+        let isUpgrading = facts.cluster.upgrade?.blocksWrites == true
+        let lacksStream = leaderRuns && !isUpgrading && row.state != "streaming" && !isArchiveOnly
         let reason = lacksStream ? diagnosis(of: name)?.problem : nil
         // It is normal for a delayed replica not to stream. After a restart or a timeline switch, PostgreSQL streams
         // only when it has replayed the WAL that it already has.
@@ -262,9 +263,11 @@ package struct Assessment: Sendable {
         let name = row.name
         switch MemberState(rawValue: row.state) {
         case .creatingReplica, .initializing, .runningCustomBootstrap:
+            let method = diagnosis(of: name)?.rebuildMethod
             return ClusterProblem(
-                .replicaRebuilding, on: name, shortLabel: "initializing", message: "\(name) is being initialized.",
-                advice: "Wait for the base backup or bootstrap to finish.")
+                .replicaRebuilding, on: name, shortLabel: "initializing",
+                message: "\(name) is being initialized." + (method.map { " Method: \($0.withFullStop)" } ?? ""),
+                advice: "Wait for the \(method == nil ? "base backup or bootstrap" : "rebuild") to finish.")
         case .starting, .startingAfterCustomBootstrap, .restarting, .stopping:
             if let reason = postgresFailureReason(of: name) { return startFailureProblem(of: name, reason: reason) }
             return ClusterProblem(

@@ -89,7 +89,9 @@ package struct MajorUpgrade: ReplacementPlan, Codable {
         case .activateNewDatabase:
             problem.map { "\(who) could not start the new version and is retrying: \($0)" }
                 ?? "\(who) is starting the new version"
-        case .analyze: "\(who) is running the new version and collecting statistics; replicas are being upgraded"
+        case .analyze:
+            "\(who) is running the new version and collecting statistics; replicas are being upgraded"
+                + (linking?.reserve.map { " (\($0) is the reserve)" } ?? "")
         case .done: "done"
         case .failed: "failed, and the cluster keeps its old version: \(problem ?? "unknown error")"
         case .cancelled: "cancelled, and the cluster keeps its old version"

@@ -47,6 +47,8 @@ package struct PrecheckReport: Sendable, Hashable {
     /// In a restore, the leader reports the expected size of the restored data. A replica reports the largest size for
     /// which it has room.
     package var restoredBytes: Int64?
+    /// The primary's physical slots without a client. They are not part of ``json``.
+    package var inactivePhysicalSlots: [String] = []
     /// Whether the agent has checked for ``linkObstacle`` and ``bundleObstacle``, which earlier releases do not.
     package var supportsLinks = false
     /// Why this member would take a base backup after an upgrade, instead of linking its table files.

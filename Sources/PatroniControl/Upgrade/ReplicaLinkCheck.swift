@@ -18,17 +18,18 @@ extension ReplacementPrecheck {
         let replicas = memberReports.filter { $0.name != view.leaderName }
         guard hasPassed, let leader = memberReports.first(where: { $0.name == view.leaderName }) else { return nil }
         func obstacle(_ member: (name: MemberName, report: PrecheckReport)) -> String? {
-            member.report.supportsLinks ? member.report.linkObstacle : "\(member.name) runs an earlier release"
+            member.report.supportsLinks ? member.report.linkObstacle : "it runs an earlier release of patroni-swift"
         }
         // A leader can publish a bundle even if it could not link its own files as a replica.
         let common = method == .copy ? "base backups were requested" : leader.report.bundleObstacle(on: leader.name)
-        let isLast = replicas.count == 1 && method == .link
+        // Only a streaming replica receives the primary's shutdown checkpoint.
+        let streaming = view.cluster.members.filter { $0.name != leader.name && $0.replicationState == "streaming" }
         var linking: [MemberName] = []
         for replica in replicas {
             if let reason = common ?? obstacle(replica) {
                 clusterReport.addFinding(
                     method == .copy ? .ok : .notice, "\(replica.name) will take a base backup, because \(reason)")
-            } else if isLast {
+            } else if method == .link, streaming.allSatisfy({ $0.name == replica.name }) {
                 clusterReport.addFinding(
                     .notice, "\(replica.name) will take a base backup, because it has the last copy of the old cluster",
                     hint: "To link its table files instead, and give up that copy, use --link-last-replica.")
@@ -50,19 +51,23 @@ extension ReplacementPrecheck {
 
 extension PrecheckReport {
     fileprivate func bundleObstacle(on leader: MemberName) -> String? {
-        supportsLinks ? bundleObstacle : "the leader \(leader) runs an earlier release"
+        supportsLinks ? bundleObstacle : "the leader \(leader) runs an earlier release of patroni-swift"
     }
 }
 
 extension ControlSession {
-    /// Prints for each replica that was to link its files whether it did, or why it takes a base backup.
+    /// Prints for each replica whether it has linked its files, or why it takes a base backup.
     func printLinkOutcomes(of plan: MajorUpgrade, reading read: () async -> Cluster?) async {
-        var pending = plan.linking?.members.filter { $0 != plan.leader } ?? []
+        guard let linking = plan.linking else { return }
+        var pending = linking.members.filter { $0 != plan.leader }
+        for member in await read()?.members ?? [] where member.name != plan.leader && !pending.contains(member.name) {
+            terminal.printLine("\(LocalTime.timeOfDay(now))  \(member.name): base backup")
+        }
         var lastActivity = time.now
         while !pending.isEmpty, time.now - lastActivity < .seconds(15) {
             for member in await read()?.members ?? [] where pending.contains(member.name) {
                 let page = await fetchJSON("why", from: member, within: .seconds(3))
-                if let method = page?["rebuild_method"]?.string {
+                if let method = page?["rebuild_method"]?.string, page?["rebuild_method_tentative"] != true {
                     terminal.printLine("\(LocalTime.timeOfDay(now))  \(member.name): \(method)")
                 } else if !member.hasTimeline(after: plan) {
                     if page != nil, member.state == .creatingReplica { lastActivity = time.now }

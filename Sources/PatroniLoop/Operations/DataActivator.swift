@@ -51,19 +51,28 @@ final class DataActivator<Plan: ReplacementPlan> {
     ///
     /// If there is no room for both, it is deleted only if `allowsDeletion` is true or it is redundant.
     func rebuildReplica(allowsDeletion: Bool, isolation: isolated any Actor = #isolation) async throws(JobFailure) {
-        guard let state = cluster.current, let plan = Plan.current(in: state), plan.allowsCloning,
-            let leader = state.leaderMember
-        else { throw JobFailure("no primary is running the new data") }
-        if let reason = await deletionCheck.reasonToKeepData(cloningFrom: .leader(leader.name)) {
-            throw JobFailure(reason)
-        }
-        if !allowsDeletion, let upgrade = plan as? MajorUpgrade, try await links.stageLinkedData(of: leader, upgrade) {
-            return try await activate()
+        var (state, plan, leader) = try await verifiedSource()
+        if !allowsDeletion, let upgrade = plan as? MajorUpgrade {
+            if try await links.stageLinkedData(for: upgrade) { return try await activate() }
+            // The attempt can take minutes, in which the cluster might have failed over.
+            if upgrade.linking != nil { (state, plan, leader) = try await verifiedSource() }
         }
         var deletion: OldDataDeletion = allowsDeletion ? .requestedByOperator : .forbidden
         if !allowsDeletion, await upgradeFiles.isUpgradedReplicaRunning(in: state) { deletion = .allowedIfRedundant }
         try await provisioner.stopReplica()
         if try await replacer.stageBaseBackup(of: leader, plan, deletion: deletion) { return try await activate() }
         try await provisioner.overwrite(withBaseBackupOf: leader)
+    }
+
+    private func verifiedSource(isolation: isolated any Actor = #isolation) async throws(JobFailure) -> (
+        Cluster, Plan, leader: Member
+    ) {
+        guard let state = cluster.current, let plan = Plan.current(in: state), plan.allowsCloning,
+            let leader = state.leaderMember
+        else { throw JobFailure("no primary is running the new data") }
+        if let reason = await deletionCheck.reasonToKeepData(cloningFrom: .leader(leader.name)) {
+            throw JobFailure(reason)
+        }
+        return (state, plan, leader)
     }
 }

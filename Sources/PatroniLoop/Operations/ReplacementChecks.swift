@@ -46,6 +46,18 @@ final class ReplacementChecks {
             return PrecheckReport(blockedBy: "could not read the current state from the DCS")
         }
         var report = await check(MajorUpgrade(request), in: state, with: upgrader)
+        // The slot of a cascading or delayed replica can be inactive too, but that member takes part in the rehearsal.
+        let unclaimed = report.inactivePhysicalSlots.filter { slot in
+            !state.members.contains { $0.name.slotName == slot }
+        }
+        if !unclaimed.isEmpty {
+            report.addFinding(
+                .notice, "these physical replication slots are inactive: \(unclaimed.joined(separator: ", "))",
+                hint: """
+                    A member might be down. Before you start that member again, install PostgreSQL \(request.version) and \
+                    this release of patroni-swift on its node.
+                    """)
+        }
         guard report.hasPassed else { return report }
         let leader = state.leaderName == config.memberName ? nil : state.leaderMember
         (report.supportsLinks, report.linkObstacle) = (true, await upgrader.linker.obstacle(following: leader))

@@ -49,27 +49,36 @@ final class ReplicaLinkCoordinator {
     }
 
     /// Stages the upgraded cluster from this replica's own files. Returns false if the replica needs a base backup.
-    func stageLinkedData(of leader: Member, _ plan: MajorUpgrade, isolation: isolated any Actor = #isolation)
+    func stageLinkedData(for plan: MajorUpgrade, isolation: isolated any Actor = #isolation)
         async throws(JobFailure) -> Bool
     {
-        guard let linking = plan.linking, linking.members.contains(config.memberName) else { return false }
+        guard let linking = plan.linking, linking.members.contains(config.memberName) else {
+            log.info("taking a base backup, because the upgrade's plan does not list this member for linking")
+            return false
+        }
         do throws(JobFailure) {
             guard let bundle = linking.bundle else {
                 throw JobFailure("the leader has not published the new catalogs: \(linking.problem ?? "unknown error")")
             }
+            let method = "linking its own table files"
+            await upgrader.linker.report(method: method, isTentative: true)
             try await upgrader.linker.replay(to: bundle)
-            try await provisioner.stopReplica(cleanly: true)
+            try await provisioner.stopReplica { [linker = upgrader.linker] in
+                (try? await linker.verifyStoppedReplica(for: bundle)) != nil
+            }
             try await upgrader.linker.verifyStoppedReplica(for: bundle)
             try await waitForTurn(linking.turn(of: config.memberName))
+            await upgrader.linker.report(method: method, isTentative: true)
+            guard let leader = cluster.lastKnown?.leaderMember else { throw JobFailure("the cluster has no leader") }
             try await upgrader.stageLinkedData(of: leader, plan, bundle)
         } catch {
             if Task.isCancelled { throw error }
             log.warning("taking a base backup instead of linking the table files: \(error)")
-            await upgrader.linker.report(method: "base backup, because \(error)")
+            await upgrader.linker.report(method: "base backup, because \(error)", isTentative: false)
             return false
         }
         log.info("linked the table files into the upgraded cluster")
-        await upgrader.linker.report(method: "linked its own table files")
+        await upgrader.linker.report(method: "linked its own table files", isTentative: false)
         return true
     }
 
@@ -77,7 +86,11 @@ final class ReplicaLinkCoordinator {
         async throws(JobFailure)
     {
         if turn == .now { return }
-        if turn == .afterAnotherReplica { log.info("keeping the old data until another replica has caught up") }
+        if turn == .afterAnotherReplica {
+            let method = "keeping the old data until another replica has caught up, and then linking its table files"
+            log.info("this replica is the reserve: \(method)")
+            await upgrader.linker.report(method: method, isTentative: true)
+        }
         let start = time.now
         var lastActivity = start
         while !Task.isCancelled {

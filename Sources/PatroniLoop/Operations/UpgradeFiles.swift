@@ -9,7 +9,7 @@ import SystemPackage
 
 final class UpgradeFiles {
     private var replicaProgress = UpgradedReplicaTracker()
-    private var planOfLastRestartPoint: MajorUpgrade?
+    private var lastSeenPlan: MajorUpgrade?
     private var deletedBundle: UpgradeBundle?
 
     private let cluster: ClusterCache
@@ -64,16 +64,15 @@ final class UpgradeFiles {
         if postgres.latest.hasPreUpgradeDataCopy, !replicaProgress.caughtUpReplicas(in: state).isEmpty {
             Task { [upgrader] in await upgrader.deletePreUpgradeData() }
         }
-        // A replica flushes its buffers while pg_upgrade is running, so that its shutdown does not extend the downtime.
-        if plan.step == .runPgUpgrade, plan.linking != nil, !server.isPrimary, plan != planOfLastRestartPoint {
-            planOfLastRestartPoint = plan
+        if plan.isUncommitted, plan.linking != nil, !server.isPrimary, exchange(&lastSeenPlan, with: plan) != plan {
             Task { [upgrader, postmaster] in
-                await upgrader.linker.report(method: nil)
-                try? await postmaster.checkpoint(by: .distantFuture)
+                await upgrader.linker.report(method: nil, isTentative: false)
+                // A replica flushes its buffers during pg_upgrade, so that its shutdown does not extend the downtime.
+                if plan.step == .runPgUpgrade { try? await postmaster.checkpoint(by: .distantFuture) }
             }
         }
-        if let bundle = plan.linking?.bundle, bundle != deletedBundle, plan.step == .done, state.members.count > 1,
-            state.members.allSatisfy({ $0.hasTimeline(after: plan) })
+        if let linking = plan.linking, let bundle = linking.bundle, bundle != deletedBundle,
+            linking.members.allSatisfy({ state.member($0)?.hasTimeline(after: plan) == true })
         {
             deletedBundle = bundle
             Task { [upgrader] in await upgrader.linker.deleteBundle() }

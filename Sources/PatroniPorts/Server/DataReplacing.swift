@@ -69,7 +69,7 @@ package protocol ReplicaLinking: Sendable {
     /// Throws unless the stopped replica's files are those of the old primary's shutdown checkpoint.
     func verifyStoppedReplica(for bundle: UpgradeBundle) async throws(JobFailure)
     /// Sets ``ServerDiagnosticConditions/rebuildMethod``.
-    func report(method: String?) async
+    func report(method: String?, isTentative: Bool) async
     func deleteBundle() async
 }
 

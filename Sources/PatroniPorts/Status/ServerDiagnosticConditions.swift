@@ -17,6 +17,7 @@ package struct ServerDiagnosticConditions: Sendable, Hashable {
     package var rebuild: RebuildProgress?
     /// The method of the latest rebuild, with the reason for it. Nil if there was no choice of methods.
     package var rebuildMethod: String?
+    package var isRebuildMethodTentative = false
 
     package init(
         directoryOnFullVolume: String? = nil, recoveryMinApplyDelay: String? = nil, rewindObstacle: String? = nil

@@ -217,6 +217,7 @@ final class ServerMonitor {
         conditions.permanentLogicalSlots = slots.permanentLogicalSlots
         conditions.rebuild = rebuildProgress.progress
         conditions.rebuildMethod = rebuildProgress.method
+        conditions.isRebuildMethodTentative = rebuildProgress.isMethodTentative
         return conditions
     }
 

@@ -19,7 +19,7 @@ package final class RebuildTracker: Sendable {
     private static let publishingInterval = Duration.seconds(2)
 
     private let state = Mutex<State?>(nil)
-    private let methodDescription = Mutex<String?>(nil)
+    private let methodDescription = Mutex<(text: String, isTentative: Bool)?>(nil)
     private let time: any TimeSource
     private let startCycle: @Sendable () -> Void
 
@@ -37,9 +37,14 @@ package final class RebuildTracker: Sendable {
 
     /// See ``ServerDiagnosticConditions/rebuildMethod``.
     package var method: String? {
-        get { methodDescription.withLock { $0 } }
-        set { methodDescription.withLock { $0 = newValue } }
+        get { methodDescription.withLock { $0?.text } }
+        set { methodDescription.withLock { $0 = newValue.map { ($0, false) } } }
     }
+
+    var isMethodTentative: Bool { methodDescription.withLock { $0?.isTentative == true } }
+
+    /// Sets a method that might still be replaced by another one.
+    package func attempt(method: String) { methodDescription.withLock { $0 = (method, true) } }
 
     package func begin(_ step: RebuildProgress.Step) {
         state.withLock { $0 = State(step: step, began: time.now, publishedAt: time.now) }

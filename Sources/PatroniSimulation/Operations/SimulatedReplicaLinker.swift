@@ -36,11 +36,11 @@ struct SimulatedReplicaLinker: ReplicaLinking {
     }
 
     func verifyStoppedReplica(for bundle: UpgradeBundle) async throws(JobFailure) {
-        guard model.phase == .stopped, let files = model.files, files.state == .shutDownInRecovery,
+        guard let files = model.files, files.state == .shutDownInRecovery,
             Self.controlValues(of: files) == bundle.finalControlValues
         else { throw JobFailure("the replica was not shut down at the final checkpoint") }
     }
 
-    func report(method: String?) async {}
+    func report(method: String?, isTentative: Bool) async {}
     func deleteBundle() async {}
 }

@@ -24,19 +24,36 @@ extension IntegrationTests {
             return (result.output, linked)
         }
 
+        private static func cascade(_ cluster: TestCluster) async throws {
+            try await UpgradeScenario.shell(
+                on: cluster.members[2],
+                "sed -i '/^tags:/d' patroni.yml; echo 'tags: {replicatefrom: pg1}' >> patroni.yml")
+        }
+
+        @Test func `a WAL sender that does not exit does not block the replica`() async throws {
+            try await UpgradeScenario.with(configure: Self.cascade) { scenario in
+                let upstream = scenario.cluster.members[1]
+                _ = try await scenario.tableFileIdentity(on: scenario.cluster.members[2])
+                let sender = try await eventually("the cascade streams") {
+                    Int(try await upstream.sql("SELECT pid FROM pg_stat_replication"))
+                }
+                try await UpgradeScenario.shell(on: upstream, "kill -STOP \(sender)")
+                #expect(try await upgrade(scenario, "--force --link-last-replica").linked == ["pg1"])
+            }
+        }
+
         @Test(arguments: [[13, 15], [15, 18]])
         func `all replicas of a cascade keep their files, and one can be promoted`(_ versions: [Int]) async throws {
             var options = ClusterOptions()
             options.dynamic += ["synchronous_mode: true", "synchronous_mode_strict: true"]
-            let configure: (TestCluster) async throws -> Void = { cluster in
-                try await UpgradeScenario.shell(
-                    on: cluster.members[2],
-                    "sed -i '/^tags:/d' patroni.yml; echo 'tags: {replicatefrom: pg1}' >> patroni.yml")
-            }
-            try await UpgradeScenario.with(from: versions[0], to: versions[1], options: options, configure: configure) {
+            try await UpgradeScenario.with(
+                from: versions[0], to: versions[1], options: options, configure: Self.cascade
+            ) {
                 scenario in
                 let primary = scenario.cluster.members[0]
-                #expect(try await upgrade(scenario).linked == ["pg1", "pg2"])
+                let result = try await upgrade(scenario)
+                #expect(result.linked == ["pg1", "pg2"])
+                #expect(!result.output.contains("A member might be down"), "\(result.output)")
                 try await eventually("the bundle is deleted") {
                     try await UpgradeScenario.shell(on: primary, "ls data").contains("upgrade_bundle") ? nil : true
                 }
@@ -66,10 +83,38 @@ extension IntegrationTests {
         {
             try await UpgradeScenario.with { scenario in
                 _ = try await scenario.tableFileIdentity(on: scenario.cluster.members[2])
-                try await scenario.cluster.members[2].sql("SELECT pg_wal_replay_pause()")
-                let result = try await upgrade(scenario)
+                let paused = scenario.cluster.members[2]
+                try await paused.sql("SELECT pg_wal_replay_pause()")
+                #expect(try await scenario.upgrade("--check").output.contains("because its replay is paused"))
+                try await paused.sql("SELECT pg_wal_replay_resume()")
+                async let outcome = upgrade(scenario)
+                try await scenario.wait(for: .prepare)
+                try await paused.sql("SELECT pg_wal_replay_pause()")
+                let result = try await outcome
                 #expect(result.linked == ["pg1"])
                 #expect(result.output.contains("pg2: base backup, because its replay has stopped"), "\(result.output)")
+            }
+        }
+
+        @Test func `after a failover, the reserve links its files from the new leader`() async throws {
+            try await UpgradeScenario.with(members: 4) { scenario in
+                let (leader, reserve) = (scenario.cluster.members[0], scenario.cluster.members[3])
+                let identity = try await scenario.tableFileIdentity(on: reserve)
+                async let result = scenario.upgrade()
+                try await eventually("the reserve is waiting", within: .seconds(240), every: .milliseconds(20)) {
+                    try await Shell.check("grep 'this replica is the reserve' \(reserve.logFile)")
+                }
+                try await reserve.killAgent()
+                _ = try await result
+                try await eventually("the other replicas stream") {
+                    try await leader.sql("SELECT count(*) FROM pg_stat_replication") == "2" ? true : nil
+                }
+                try await eventually("a switchover") {
+                    try await leader.control("switchover --leader pg0 --candidate pg1 --force").succeeded ? true : nil
+                }
+                try reserve.start()
+                try await scenario.expectAllRows(on: 17)
+                #expect(try await scenario.tableFileIdentity(on: reserve) == identity)
             }
         }
 
@@ -85,7 +130,7 @@ extension IntegrationTests {
                     try await UpgradeScenario.shell(on: first, "test -e data-old-15/global/pg_control.old")
                 }
                 try await eventually("the reserve is waiting") {
-                    try await Shell.check("grep 'keeping the old data until' \(reserve.logFile)")
+                    try await first.control("why").output.contains("Method: keeping the old data") ? true : nil
                 }
                 try await UpgradeScenario.shell(on: reserve, "grep 15 data/PG_VERSION; test -e data/global/pg_control")
                 try await UpgradeScenario.shell(on: first, "rmdir data.bin_dir")
