@@ -93,11 +93,11 @@ actor LocalServerMirror {
                 $0.flatMap { try? FileReading.text($0) }
             }
         }
-        guard texts.count > 1, texts != verifiedTexts else { return }
+        guard texts.count > 1, texts != verifiedTexts, await offPool({ SystemInfo.findExecutable("openssl") }) != nil
+        else { return }
         let command = ["openssl", "verify", "-no-CApath", "-CAfile", files.trustedCAs.string, "-untrusted", path, path]
-        if let result = try? await ProgramRun(command).result(by: time.now + .seconds(5)),
-            result.termination == .exited(2)
-        {
+        guard let result = try? await ProgramRun(command).result(by: time.now + .seconds(5)) else { return }
+        if result.termination == .exited(2) {
             throw MirrorError(
                 description: """
                     "\(path)" has expired, lacks an intermediate certificate, or is not from a trusted CA, so PgBouncer \

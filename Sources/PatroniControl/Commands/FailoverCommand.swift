@@ -72,8 +72,9 @@ struct SwitchoverCommand: ChangeCommand {
                 HINT: Use --candidate instead.
                 """)
         }
+        async let poolerWarnings = session.poolerWarnings(in: view.cluster)
         let warnings = await session.handoverWarnings(for: handover.order, in: view.cluster, view.settings)
-        for finding in await warnings + session.poolerWarnings(in: view.cluster) {
+        for finding in await warnings + poolerWarnings {
             session.terminal.printError("WARNING: \(finding.multilineText)")
         }
         handover.schedule = try await dialogue.schedule(from: scheduled) {

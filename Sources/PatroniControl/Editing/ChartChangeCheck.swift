@@ -33,8 +33,7 @@ struct ChartChangeCheck {
         let hasOwnLibraryPath = parameters.contains { $0.name.lowercased() == "dynamic_library_path" }
         return parameters.flatMap { _, name, value -> [String] in
             guard name.lowercased().hasSuffix("_preload_libraries"), !hasOwnLibraryPath, let list = value.string else {
-                return ParameterRules.warning(about: name, value: value)
-                    .map { [$0.replacing(". The previous value is not kept", with: "")] } ?? []
+                return ParameterRules.warning(about: name, value: value, isApplied: false).map { [$0] } ?? []
             }
             return missingLibraries(in: list).map { "the image has no library \"\($0)\" for \(name)" }
         }

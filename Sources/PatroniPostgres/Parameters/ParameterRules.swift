@@ -35,7 +35,8 @@ package enum ParameterRules {
     }
 
     /// Returns why the value would not be used as given, if that is so in every version that has the parameter.
-    package static func warning(about name: String, value: JSON) -> String? {
+    /// `isApplied` is false if the caller refuses the value, so that the previous one stays.
+    package static func warning(about name: String, value: JSON, isApplied: Bool = true) -> String? {
         guard let text = Parameters(JSONObject([(name, value)]))[name],
             let rules = nonRecoveryRulesByName[name.lowercased()]
         else {
@@ -47,7 +48,7 @@ package enum ParameterRules {
             switch rule.check(text) {
             case .accepted: nil
             case .clamped(_, let warning): warning
-            case .dropped(let warning): "\(warning). The previous value is not kept"
+            case .dropped(let warning): isApplied ? "\(warning). The previous value is not kept" : warning
             }
         }
         return warnings.count == rules.count ? warnings.last : nil
