@@ -95,6 +95,27 @@ private func layOut(_ entries: [String]) throws -> String {
         try FileTree.remove(FilePath(root))
     }
 
+    @Test(arguments: [("space", true), ("private", false)])
+    func `a server in another mount namespace uses the directory that it sees`(source: String, isKept: Bool)
+        async throws
+    {
+        let root = try layOut([
+            "data/PG_VERSION", "data/pg_tblspc/1 -> space", "other/PG_VERSION", "other/pg_tblspc/1 -> space",
+            "space/PG_15_1/5/1", "private/",
+        ])
+        // The user namespace has no access to the files of other users.
+        try #require(chown(root, geteuid(), getegid()) == 0)
+        let script = "mount --bind \(root)/\(source) \(root)/space && cd \(root)/other && touch ready && exec sleep 600"
+        let server = try DetachedProcess.start(
+            try #require(SystemInfo.findExecutable("unshare")), ["--map-root-user", "--mount", "sh", "-c", script],
+            environment: ["PATH": "/usr/bin:/bin"])
+        defer { _ = try? server.send(SIGKILL) }
+        try await eventually("the server runs") { FileReading.exists(FilePath("\(root)/other/ready")) }
+        _ = try await DataDirectoryRemoval.remove(FilePath("\(root)/data"))
+        #expect(FileReading.exists(FilePath("\(root)/space/PG_15_1")) == isKept)
+        try FileTree.remove(FilePath(root))
+    }
+
     @Test func `only what a cluster of this version has written goes`() async throws {
         let root = try layOut([
             "data/PG_VERSION", "data/pg_tblspc/1 -> space", "data/pg_wal -> ../wal", "space/PG_14_1/1",

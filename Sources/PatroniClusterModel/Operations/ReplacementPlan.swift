@@ -95,7 +95,8 @@ extension ReplacementPlan {
 
     /// The status for operators, which also accounts for the absence of a leader.
     package func statusMessage(in cluster: Cluster) -> String {
-        commonStep == .activate && problem == nil && cluster.isLeaderLockFree ? missingLeaderMessage : statusMessage
+        [.activate, .rebuild].contains(commonStep) && problem == nil && cluster.isLeaderLockFree
+            ? missingLeaderMessage : statusMessage
     }
 
     package func isSameAttempt(as other: Self) -> Bool {

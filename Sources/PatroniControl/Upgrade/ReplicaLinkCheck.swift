@@ -40,6 +40,12 @@ extension ReplacementPrecheck {
         if linking.isEmpty { return nil }
         clusterReport.addFinding(
             .ok, "these replicas will keep their table files: \(linking.map(\.text).joined(separator: ", "))")
+        if !view.settings.useSlots {
+            clusterReport.addFinding(
+                .notice,
+                "use_slots is off, so a replica takes a base backup if the upgraded primary removes WAL too early",
+                hint: "Set wal_keep_size to at least the WAL of five minutes.")
+        }
         if method == .linkLastReplica, linking.count == replicas.count {
             clusterReport.addFinding(.notice, "no replica will keep a copy of the old cluster after the commit point")
         }

@@ -11,7 +11,7 @@ import PatroniSupport
 final class ReplicaLinkCoordinator {
     /// The longest time for which the reserve postpones its base backup.
     private static let reserveTimeout = Duration.seconds(300)
-    /// The reserve stops waiting if no other replica has been active for this long.
+    /// The reserve stops waiting if no other replica has been linking for this long.
     private static let inactivityTimeout = Duration.seconds(10)
 
     private let config: ActiveConfiguration
@@ -98,12 +98,24 @@ final class ReplicaLinkCoordinator {
             guard turn == .afterAnotherReplica, time.now - start < Self.reserveTimeout,
                 time.now - lastActivity < Self.inactivityTimeout
             else { break }
-            let states = await peers.status(of: otherReplicas, by: time.now + .seconds(2)).map(\.response?.state)
-            if states.contains(where: { $0 == .creatingReplica || $0 == .starting || $0 == .running }) {
-                lastActivity = time.now
-            }
+            if await isAnotherReplicaLinking() { lastActivity = time.now }
             await time.sleep(until: time.now + .milliseconds(500))
         }
         throw JobFailure("this replica might have the last complete copy of the old cluster")
+    }
+
+    /// A replica that is running might be about to link its files, or be catching up afterwards.
+    private func isAnotherReplicaLinking(isolation: isolated any Actor = #isolation) async -> Bool {
+        let replicas = otherReplicas
+        for status in await peers.status(of: replicas, by: time.now + .seconds(2)) {
+            let state = status.response?.state
+            if state == .starting || state == .running { return true }
+            guard state == .creatingReplica, let member = replicas.first(where: { $0.name == status.name }) else {
+                continue
+            }
+            let page = await peers.fetchJSON("why", from: member, by: time.now + .seconds(2))
+            if page?["rebuild_method_tentative"] == true { return true }
+        }
+        return false
     }
 }

@@ -112,6 +112,8 @@ package struct ClusterOnDisk: Sendable, Hashable {
     var dataDirectory: FilePath
     /// The PostgreSQL major version, or nil if it is unknown.
     var version: Int?
+    /// The processes that are running in the data directory, if they are known.
+    private var processes: [Int32] = []
 
     package init(_ dataDirectory: FilePath, version: Int? = nil) {
         self.dataDirectory = dataDirectory
@@ -124,12 +126,19 @@ package struct ClusterOnDisk: Sendable, Hashable {
         let parent = (FileReading.realPath(data) ?? data).parent
         let neighbours = ((try? FileReading.entryNames(in: parent)) ?? []).map { parent.appending($0) }
         // The working directory of every PostgreSQL process is its data directory.
-        let running = Set(ProcessTable.all().compactMap { ProcessTable.workingDirectory(of: $0.pid) })
+        var running: [FilePath: [Int32]] = [:]
+        for entry in ProcessTable.all() {
+            if let directory = ProcessTable.workingDirectory(of: entry.pid) {
+                running[directory, default: []].append(entry.pid)
+            }
+        }
         let own = FileReading.realPath(data)
-        let paths = Set(neighbours.compactMap(FileReading.realPath)).union(running).subtracting(
+        let paths = Set(neighbours.compactMap(FileReading.realPath)).union(running.keys).subtracting(
             [own].compactMap { $0 })
         return paths.sorted { $0.string < $1.string }.filter { FileReading.exists($0.appending("PG_VERSION")) }.map {
-            ClusterOnDisk($0)
+            var cluster = ClusterOnDisk($0)
+            cluster.processes = running[$0] ?? []
+            return cluster
         }
     }
 
@@ -141,6 +150,10 @@ package struct ClusterOnDisk: Sendable, Hashable {
         guard let place = FileReading.realPath(directory.path),
             let directories = try? ExternalDirectory.all(of: dataDirectory)
         else {
+            return false
+        }
+        // In another mount namespace, the same path can be another directory. A process that has just exited counts as sharing it.
+        if !processes.isEmpty, !processes.contains(where: { ProcessTable.sharesFiles(at: place, with: $0) }) {
             return false
         }
         return directories.contains { $0.kind == directory.kind && FileReading.realPath($0.path) == place }

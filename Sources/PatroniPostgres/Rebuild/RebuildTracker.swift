@@ -44,7 +44,10 @@ package final class RebuildTracker: Sendable {
     var isMethodTentative: Bool { methodDescription.withLock { $0?.isTentative == true } }
 
     /// Sets a method that might still be replaced by another one.
-    package func attempt(method: String) { methodDescription.withLock { $0 = (method, true) } }
+    package func attempt(method: String) {
+        methodDescription.withLock { $0 = (method, true) }
+        startCycle()
+    }
 
     package func begin(_ step: RebuildProgress.Step) {
         state.withLock { $0 = State(step: step, began: time.now, publishedAt: time.now) }

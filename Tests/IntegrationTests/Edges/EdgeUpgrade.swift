@@ -192,7 +192,7 @@ extension IntegrationTests {
             }
         }
 
-        @Test(arguments: ["--copy-replicas", "--link-last-replica"])
+        @Test(arguments: ["--copy-replicas", "--link-last-replica", "--link-last-replica, and the link fails"])
         func `tablespaces, a linked data directory and a separate config_dir are kept`(option: String) async throws {
             var options = ClusterOptions()
             options.dynamic.append("synchronous_mode: true")
@@ -213,7 +213,16 @@ extension IntegrationTests {
                 try await primary.sql("CREATE TABLE spaced TABLESPACE space AS SELECT 7 AS n")
                 try await UpgradeScenario.shell(on: replica, "rm -r data/*")
                 try await scenario.cluster.becomeHealthy()
-                let result = try await scenario.upgrade("--force \(option)")
+                var programs = scenario.programs
+                if option.hasSuffix("fails") {
+                    // The last step of the linking fails, after the tablespace has been filled.
+                    programs = "\(replica.folder)/bin"
+                    try await UpgradeScenario.shell(
+                        on: replica, "mkdir bin; ln -s \(scenario.programs)/* bin; ln -sf /bin/false bin/pg_receivewal")
+                }
+                let result = try await primary.control(
+                    "upgrade 17 --bin-dir \(programs) --force \(option.prefix { $0 != "," })", seconds: 400)
+                #expect(result.output.contains("pg_receivewal failed") == option.hasSuffix("fails"), "\(result)")
                 #expect(result.succeeded, "\(result)")
                 #expect(result.output.contains("pg1: linked") == (option == "--link-last-replica"), "\(result)")
                 try await scenario.expectAllRows(on: 17)
