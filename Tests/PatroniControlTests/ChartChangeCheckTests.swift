@@ -1,5 +1,6 @@
 // The parameters that the Helm chart's Job refuses.
 
+import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
@@ -9,6 +10,20 @@ import Testing
 @testable import PatroniControl
 
 @Suite struct ChartChangeCheckTests {
+    @Test(arguments: [
+        ("4.1.5", "host shop shop all md5", false), ("4.1.5", "host replication standby all md5", true),
+        (PatroniVersion.text, "host shop shop all md5", true),
+    ])
+    func `a pg_hba without replication waits for members of an earlier release`(
+        version: String, rule: String, isAccepted: Bool
+    ) {
+        var member = Member(name: "shop-0")
+        (member.patroniVersion, member.upgradeProtocolVersion) = (version, MajorUpgrade.protocolVersion)
+        let values: JSONObject = ["postgresql": ["pg_hba": [.string(rule)]], "helm_chart": ["members": ["shop-0"]]]
+        let result: Void? = try? ChartChangeCheck.requireReplicationAccess(values, replacing: [:], on: [member])
+        #expect((result != nil) == isAccepted)
+    }
+
     @Test(
         arguments: [
             (["shared_preload_libraries": "installed, \"installed.so\", /volume/other"], true),

@@ -1,5 +1,6 @@
 // Refuses PostgreSQL settings from the Helm chart that would do harm, because nobody confirms the changes of its Job.
 
+import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniPostgres
@@ -20,6 +21,25 @@ struct ChartChangeCheck {
             the configuration was not changed: \(problems.joined(separator: "; "))
             HINT: Correct the chart's values, or roll the release back. If the value is right, first set it with \
             "patronictl edit-config".
+            """)
+    }
+
+    /// Throws if the new `pg_hba` would end replication, because one of `members` does not add the rules for the agents' roles.
+    /// The Job is retried, and succeeds when those pods have restarted.
+    static func requireReplicationAccess(_ new: JSONObject, replacing old: JSONObject, on members: [Member])
+        throws(ControlError)
+    {
+        let earlier = members.filter { $0.upgradeProtocolVersion == nil || $0.patroniVersion != PatroniVersion.text }
+        guard new[ChartSettings.key] != old[ChartSettings.key], !earlier.isEmpty,
+            let rules = new["postgresql"]?["pg_hba"],
+            rules != old["postgresql"]?["pg_hba"], let lines = rules.array?.compactMap(\.string),
+            !lines.contains(where: { $0.contains("replication") })
+        else { return }
+        throw .failed(
+            """
+            the configuration was not changed: pg_hba has no rule for replication, and \
+            \(earlier.map(\.name.text).joinedAsList("and")) would not add one
+            HINT: Wait until all pods have restarted with the new image, or add the rule.
             """)
     }
 

@@ -76,6 +76,8 @@ struct EditConfigCommand: ControlCommand {
             if !quiet { session.terminal.printLine("Not changed") }
             return session.warnAboutUnconfirmedChange(in: current.values)
         }
+        try ChartChangeCheck.requireReplicationAccess(
+            proposal.values, replacing: current.values, on: view.cluster.members)
         guard try await review(proposal, replacing: current, in: view, session) else { return }
         let written = try await write(proposal.values, over: stored, rollback, place.scope, session)
         session.terminal.printLine("Configuration changed")

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart fa322837ddd4db34
+# Rendered by scripts/render-charts from chart cede4dcb7a0421c5
 ---
 # Source: patroni/templates/pgbouncer.yaml
 apiVersion: networking.k8s.io/v1

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart fa322837ddd4db34
+# Rendered by scripts/render-charts from chart cede4dcb7a0421c5
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.

@@ -10,7 +10,7 @@ Without access to Kubernetes, nothing is checked.
 {{- end -}}
 {{- end -}}
 {{- if and $ready (gt (int .Values.replicas) 0) -}}
-{{- range list "requireRemainingMember" "requireVolumeAccess" "requireCommonCA" -}}
+{{- range list "requireRemainingMember" "requireVolumeAccess" "requireCommonCA" "requireSamePoolerMode" -}}
 {{- include (print "patroni." .) (dict "root" $ "pods" $ready) -}}
 {{- end -}}
 {{- end -}}
@@ -38,6 +38,18 @@ Without access to Kubernetes, nothing is checked.
 {{- end -}}
 {{- if not $isOK -}}
 {{- fail "cannot change user without group, because the pods could not open their data directories. HINT: Change group too." -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The pooler's Service would have no PgBouncer between the deletion of the old ones and the start of the new ones. */}}
+{{- define "patroni.requireSamePoolerMode" -}}
+{{- $root := .root -}}
+{{- $service := lookup "v1" "Service" $root.Release.Namespace (print (include "patroni.scope" $root) "-pooler") -}}
+{{- if and $root.Values.pgbouncer.enabled $service -}}
+{{- $mode := eq (dig "spec" "selector" "app.kubernetes.io/name" "" $service) "patroni-pooler" | ternary "deployment" "sidecar" -}}
+{{- if ne $mode $root.Values.pgbouncer.mode -}}
+{{- printf "cannot change pgbouncer.mode from %s, because PgBouncer's clients would be refused until the new pods are ready. HINT: Move the clients to the Service %q, upgrade with pgbouncer.enabled: false, and then enable it in the new mode." $mode (include "patroni.scope" $root) | fail -}}
+{{- end -}}
 {{- end -}}
 {{- end -}}
 

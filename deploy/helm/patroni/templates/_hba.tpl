@@ -27,7 +27,7 @@ pods are unknown, so the values need a rule. A line that this template cannot in
 {{- end -}}
 {{- if not $isOK -}}
 {{- $type := eq (include "patroni.tls" .) "none" | ternary "host" "hostssl" -}}
-{{- printf "pg_hba has no rule for the role %q, so PgBouncer could not read the passwords, and would reject every login. HINT: Add \"%s DATABASE %s POD_NETWORK scram-sha-256\" for each pooled database, or set pgbouncer.mode to sidecar." .Values.superuser $type .Values.superuser | fail -}}
+{{- printf "pg_hba has no rule for the role %q, so PgBouncer could not read the passwords, and would reject every login. HINT: Add \"%s DATABASE %s POD_NETWORK scram-sha-256\" for each pooled database and for the database postgres." .Values.superuser $type .Values.superuser | fail -}}
 {{- end -}}
 {{- end -}}
 
