@@ -73,6 +73,7 @@ package actor Agent {
         loop.state.requests.close()
         await loop.control.requestExecutor.handlePending()
         await loop.services.shutdown.shutDown(purpose, isHalted: isHalted)
+        if !isHalted, loop.state.postgres.status == .stopped { await loop.state.failsafe.recordExit() }
     }
 
     /// Starts a cycle as soon as possible.

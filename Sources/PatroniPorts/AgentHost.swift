@@ -37,6 +37,10 @@ package protocol AgentHost: Sendable {
     func recordClusterHasHadOtherMembers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async
         -> String?
     func hasHadOtherMembers(in directory: FilePath) async -> Bool
+    /// Records for the member's next agent process that this one has exited without a failsafe promise.
+    func recordExitWithoutPromise(of member: MemberName, in directory: FilePath) async
+    /// Returns whether that record exists and has been deleted durably, so that it cannot outlive a new promise.
+    func takeRecordOfExitWithoutPromise(of member: MemberName, in directory: FilePath) async -> Bool
     func configureLog(_ options: LogOptions)
     var logBacklog: LogBacklog { get }
     /// Notifies the service manager of the new phase, without blocking.

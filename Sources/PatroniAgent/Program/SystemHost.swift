@@ -119,6 +119,28 @@ struct SystemHost: AgentHost {
             ?? true
     }
 
+    func recordExitWithoutPromise(of member: MemberName, in directory: FilePath) async {
+        // A file would keep initdb from using an empty directory.
+        let hasData = await offPool(by: time.now + .seconds(1), time: time) {
+            FileReading.exists(directory.appending("postmaster.opts"))
+        }
+        guard hasData == true else { return }
+        _ = await write(
+            AgentFile.noFailsafePromise.path(in: directory), member.text, by: time.now + .seconds(1), time: time)
+    }
+
+    func takeRecordOfExitWithoutPromise(of member: MemberName, in directory: FilePath) async -> Bool {
+        let path = AgentFile.noFailsafePromise.path(in: directory)
+        return await offPool {
+            guard let stamp = FileStamp(path), let name = try? FileReading.text(path),
+                (try? DurableFile.remove(path)) != nil, (try? DurableFile.syncDirectory(directory)) != nil
+            else { return false }
+            // Patroni and earlier releases leave the file in place, but they start PostgreSQL.
+            return name == member.text
+                && FileStamp(directory.appending("postmaster.opts"))?.isNewer(than: stamp) == false
+        }
+    }
+
     func configureLog(_ options: LogOptions) { LogSystem.configure(options) }
     var logBacklog: LogBacklog { LogSystem.backlog }
 

@@ -10,6 +10,7 @@ package enum AgentFile: String, Sendable, CaseIterable {
     case lease = "patroni.lease"
     case seal = "patroni.seal"
     case otherMembers = "patroni.others"
+    case noFailsafePromise = "patroni.unpromised"
     case promotion = "patroni.promoting"
     case unconfirmedClone = "patroni.cloned"
     case replayTarget = "patroni.replay_target"

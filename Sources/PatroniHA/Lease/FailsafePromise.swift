@@ -68,12 +68,15 @@ package enum FailsafeRefusal: Sendable, Hashable {
     case otherLeader(MemberName)
     /// Kubernetes has lost the requester's node or pod, and this member can take over.
     case podIsLost
+    /// The agent has recorded for its successor that it has made no promise.
+    case agentIsExiting
 
     package var text: String {
         switch self {
         case .selfIsLeader: "Running as a leader"
         case .otherLeader(let name): "another member (\(name)) might still be the leader"
         case .podIsLost: "the leader's Kubernetes node is not ready, and this member can take over"
+        case .agentIsExiting: "the agent is exiting"
         }
     }
 }

@@ -35,7 +35,8 @@ struct StateLayer {
             config: config, postgres: postgres, ruleState: ruleState, agentID: ports.instance.id, time: ports.time)
         flightRecord = FlightRecordKeeper(
             config: config, recording: ports.flightRecorder, time: ports.time, log: ports.logger)
-        failsafe = FailsafeMembership(config: config, cluster: cluster, lease: lease, time: ports.time)
+        failsafe = FailsafeMembership(
+            config: config, cluster: cluster, lease: lease, host: ports.host, time: ports.time)
         takeoverLists = TakeoverLists(
             config: config, cluster: cluster, ruleState: ruleState, jobs: jobs, requests: requests, dcs: ports.dcs,
             leaseGuard: ports.leaseGuard, time: ports.time, log: ports.logger)

@@ -120,6 +120,7 @@ final class Startup {
     /// Loads the state that previous agent processes have left on disk.
     func restoreState(isolation: isolated any Actor = #isolation) async throws(StartFailure) {
         flightRecord.record(.agentStarted(version: PatroniVersion.text))
+        await failsafe.loadRecordOfExit()
         await restorer.recoverAfterAgentExit()
         try await loadFailoverState()
         await upgrader.recoverAfterAgentExit()

@@ -16,14 +16,22 @@ final class FailsafeMembership {
     private var steppedDownLeaders: [MemberName] = []
     /// Each member's LSN, as reported in the last failsafe check that all members accepted.
     private var memberLSNs: [MemberName: LSN] = [:]
-    private let agentStartedAt: Moment
+    /// Nil if the previous agent process is known to have left no promise.
+    private var agentStartedAt: Moment?
+    /// Whether the agent has recorded that it has no promise, and so must not make one.
+    private(set) var hasRecordedExit = false
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
     private let lease: LeaseStatus
+    private let host: any AgentHost
     private let time: any TimeSource
 
-    init(config: ActiveConfiguration, cluster: ClusterCache, lease: LeaseStatus, time: any TimeSource) {
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, lease: LeaseStatus, host: any AgentHost,
+        time: any TimeSource
+    ) {
+        self.host = host
         self.config = config
         self.cluster = cluster
         self.lease = lease
@@ -73,6 +81,22 @@ final class FailsafeMembership {
     /// Restores the list of members whose consent failsafe mode requires, as saved by the previous agent process.
     func restore(_ members: [MemberName: String]) {
         map = FailsafeMap(confirmedMembers: members.merging([me: config.local.restAPI.apiURL]) { $1 })
+    }
+
+    /// Call this method first when the agent starts, because it deletes a record that a new promise makes wrong.
+    func loadRecordOfExit(isolation: isolated any Actor = #isolation) async {
+        if await host.takeRecordOfExitWithoutPromise(of: me, in: config.local.postgres.dataDirectory) {
+            agentStartedAt = nil
+        }
+    }
+
+    /// Spares the next agent process the wait for an unknown promise. Call this method after PostgreSQL has stopped.
+    func recordExit(isolation: isolated any Actor = #isolation) async {
+        guard settings.isFailsafeModeEnabled, lease.current.failsafePromise?.isValid(at: now) != true,
+            agentStartedAt.map({ now - $0 >= settings.ttl }) ?? true
+        else { return }
+        hasRecordedExit = true
+        await host.recordExitWithoutPromise(of: me, in: config.local.postgres.dataDirectory)
     }
 
     func recordCheck(_ responses: FailsafeResponses) {

@@ -70,6 +70,7 @@ final class FailsafeService {
     /// Handles a primary's request to continue without the DCS. By accepting, this member promises not to request the
     /// leader lock for `ttl`, so the promise is recorded before the response is returned.
     func handle(_ request: FailsafeRequest, isolation: isolated any Actor = #isolation) -> FailsafeConsent {
+        if failsafe.hasRecordedExit { return .refused(.agentIsExiting) }
         // A pending request for the leader lock might succeed, or might have succeeded already.
         let isAcquiring = lease.current.hasPendingLockRequest
         if let refusal = observations.situation.failsafeRefusal(to: request.name, isAcquiringLock: isAcquiring) {

@@ -24,6 +24,8 @@ struct SimulatedMember {
     /// Whether the cluster has ever had a member other than this one. The real agent stores this flag in the data
     /// directory.
     var hasHadOtherMembers = false
+    /// The member whose agent has recorded that it exited without a failsafe promise.
+    var exitWithoutPromise: MemberName?
     /// The last seen DCS state, as saved in the data directory.
     var lastSeenDCSState: String?
     /// Whether the data directory has the marker of an unconfirmed clone.
@@ -94,6 +96,7 @@ struct SimulatedMember {
     /// Removes the files that the agent keeps in the data directory.
     mutating func removeStateFiles() {
         (savedConfiguration, seal, lastSeenDCSState, persistedLease, isUnconfirmedClone) = (nil, nil, nil, nil, false)
+        exitWithoutPromise = nil
     }
 
     static func name(_ index: Int) -> MemberName { names[index] }

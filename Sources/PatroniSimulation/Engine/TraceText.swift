@@ -44,6 +44,7 @@ extension FailsafeRefusal {
         case .selfIsLeader: "leadsItself"
         case .otherLeader(let name): "otherLeader(\(name))"
         case .podIsLost: "podIsLost"
+        case .agentIsExiting: "agentIsExiting"
         }
     }
 }

@@ -61,6 +61,16 @@ struct SimulatedHost: AgentHost {
         world.members[world.agentProcesses[agentProcessID].memberIndex].hasHadOtherMembers
     }
 
+    func recordExitWithoutPromise(of member: MemberName, in directory: FilePath) async {
+        let own = world.agentProcesses[agentProcessID]
+        if own.isDead || world.members[own.memberIndex].isDiskStalled { return }
+        world.members[own.memberIndex].exitWithoutPromise = member
+    }
+
+    func takeRecordOfExitWithoutPromise(of member: MemberName, in directory: FilePath) async -> Bool {
+        world.members[world.agentProcesses[agentProcessID].memberIndex].exitWithoutPromise.take() == member
+    }
+
     /// Persists the lease for the next agent, on the member's own clock.
     func save(_ note: PersistedLease?, in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> Bool
     {
