@@ -72,9 +72,7 @@ struct SwitchoverCommand: ChangeCommand {
                 HINT: Use --candidate instead.
                 """)
         }
-        async let poolerWarnings = session.poolerWarnings(in: view.cluster)
-        let warnings = await session.handoverWarnings(for: handover.order, in: view.cluster, view.settings)
-        for finding in await warnings + poolerWarnings {
+        for finding in await session.switchoverWarnings(for: handover.order, in: view.cluster, view.settings) {
             session.terminal.printError("WARNING: \(finding.multilineText)")
         }
         handover.schedule = try await dialogue.schedule(from: scheduled) {
@@ -110,11 +108,22 @@ extension ControlSession {
         .warnings
     }
 
-    /// A PgBouncer whose controller has failed keeps routing its clients to the former primary.
-    fileprivate func poolerWarnings(in cluster: Cluster) async -> [Finding] {
-        let members = cluster.members.filter { $0.upgradeProtocolVersion != nil }
-        let pages = await members.queryAll { await self.fetchJSON("why", from: $0, within: .seconds(2)) }
-        return members.flatMap { MemberHealth(page: pages[$0.name] ?? nil)?.problems ?? [] }
-            .filter { $0.code == .pooler }.map { Finding(.notice, $0.message, hint: $0.advice) }
+    /// Adds to the warnings of the handover those about PgBouncer, which keeps routing its clients to the former primary if its
+    /// controller has failed. Each member is queried once.
+    fileprivate func switchoverWarnings(for request: FailoverRequest, in cluster: Cluster, _ settings: ClusterSettings)
+        async -> [Finding]
+    {
+        var fetched: [MemberName: JSON?] = [:]
+        for isLeader in [true, false] {
+            let members = cluster.members.filter {
+                ($0.name == cluster.leaderName) == isLeader && $0.upgradeProtocolVersion != nil
+            }
+            fetched.merge(await members.queryAll { await self.fetchJSON("why", from: $0, within: .seconds(2)) }) { $1 }
+        }
+        let pages = fetched.compactMapValues(\.self)
+        let poolerProblems = cluster.members.flatMap { MemberHealth(page: pages[$0.name])?.problems ?? [] }
+            .filter { $0.code == .pooler }
+        return await HandoverCheck(request, in: cluster, settings) { pages[$0.name] }.warnings
+            + poolerProblems.map { Finding(.notice, $0.message, hint: $0.advice) }
     }
 }

@@ -125,18 +125,9 @@ final class DataProvisioner {
         try await bootstrapper.invalidateDataDirectory()
     }
 
-    /// The shutdown is immediate, unless `isFlushed` is given. The server then shuts down cleanly until it has exited or that
-    /// function returns true, because its WAL senders and its archiver might never exit.
-    func stopReplica(until isFlushed: (@Sendable () async -> Bool)? = nil) async throws(JobFailure) {
+    func stopReplica(cleanly: Bool = false) async throws(JobFailure) {
         let wasRunning = postgres.status.hasPostmaster
-        if let isFlushed {
-            let exit = PendingValue<Bool>()
-            let shutdown = Task { [postmaster] in exit.resolve((try? await postmaster.stop(.fast, by: nil)) != nil) }
-            while !Task.isCancelled, await exit.value(by: now + .seconds(2), time: time) == nil, await !isFlushed() {}
-            shutdown.cancel()
-            _ = await shutdown.value
-        }
-        try await postmaster.stop(.immediate, by: now + settings.retryTimeout)
+        try await postmaster.stop(cleanly ? .fast : .immediate, by: cleanly ? nil : now + settings.retryTimeout)
         if wasRunning { await callbacks.didStop(as: .replica) }
     }
 }

@@ -63,9 +63,7 @@ final class ReplicaLinkCoordinator {
             let method = "linking its own table files"
             await upgrader.linker.report(method: method, isTentative: true)
             try await upgrader.linker.replay(to: bundle)
-            try await provisioner.stopReplica { [linker = upgrader.linker] in
-                (try? await linker.verifyStoppedReplica(for: bundle)) != nil
-            }
+            try await provisioner.stopReplica(cleanly: true)
             try await upgrader.linker.verifyStoppedReplica(for: bundle)
             try await waitForTurn(linking.turn(of: config.memberName))
             await upgrader.linker.report(method: method, isTentative: true)

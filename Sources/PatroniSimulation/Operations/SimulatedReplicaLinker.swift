@@ -36,7 +36,7 @@ struct SimulatedReplicaLinker: ReplicaLinking {
     }
 
     func verifyStoppedReplica(for bundle: UpgradeBundle) async throws(JobFailure) {
-        guard let files = model.files, files.state == .shutDownInRecovery,
+        guard model.phase == .stopped, let files = model.files, files.state == .shutDownInRecovery,
             Self.controlValues(of: files) == bundle.finalControlValues
         else { throw JobFailure("the replica was not shut down at the final checkpoint") }
     }
