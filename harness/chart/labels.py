@@ -74,9 +74,9 @@ class LabelledRelease:
         self._started_jobs.add(job['metadata']['uid'])
         return Container(self._image, self._namespace, job['spec']['template'], 'switch')
 
-    def run_job_with_old_image(self) -> int:
+    def run_job_without_python(self) -> int:
         job = self.new_job()
-        return job.run(*('absent' if word == 'switch-labels' else word for word in job.command)).returncode
+        return job.run(*('absent' if word == 'python3' else word for word in job.command)).returncode
 
     @contextmanager
     def changing(self, roles: Roles) -> Iterator[None]:
@@ -137,13 +137,13 @@ def offline_with_older_pods(release: LabelledRelease) -> None:
         release.label(OLD)
 
 
-def to_older_image(release: LabelledRelease) -> None:
-    """with an older image, the Job fails only for a change, and the selectors stay"""
+def to_another_image(release: LabelledRelease) -> None:
+    """with an image without Python, the Job fails only for a change, and the selectors stay"""
     release.install(follows=True)
-    statuses = [release.run_job_with_old_image()]
-    release.upgrade(NEW, {'image': {'tag': 'older'}})
+    statuses = [release.run_job_without_python()]
+    release.upgrade(NEW, {'image': {'tag': 'other'}})
     release.expect('role', OLD)
-    if (statuses := [*statuses, release.run_job_with_old_image()]) != [0, 1]:
+    if (statuses := [*statuses, release.run_job_without_python()]) != [0, 1]:
         raise Failed(f'the Jobs exited with {statuses}')
 
 
@@ -158,4 +158,4 @@ def without_permission(release: LabelledRelease) -> None:
     release.expect('role', OLD)
 
 
-SCENARIOS = (with_following_pods, with_older_pods, offline_with_older_pods, to_older_image, without_permission)
+SCENARIOS = (with_following_pods, with_older_pods, offline_with_older_pods, to_another_image, without_permission)

@@ -25,6 +25,10 @@ def label_values(value: str) -> dict[str, Any]:
     return {'leaderLabelValue': value, 'standbyLeaderLabelValue': value}
 
 
+def pooler_values(mode: str) -> dict[str, Any]:
+    return {'pgbouncer': {'enabled': True, 'mode': mode}}
+
+
 def extract_chart(commit: str, directory: Path) -> Path:
     archive = subprocess.run(['git', 'archive', commit, 'deploy/helm/patroni'], cwd=ROOT, check=True, capture_output=True)
     subprocess.run(['tar', '-x', '-C', directory], input=archive.stdout, check=True)
@@ -209,6 +213,61 @@ def offline_from_release(_cluster: Cluster, release: Release, chart: Path, image
         release.space.run(ROOT / 'deploy/kubernetes/roll', '-n', release.space.name, NAME)
         release.wait_for_rollout()
         wait_for_labels(release, 'primary')
+
+
+def offline_with_old_image(_cluster: Cluster, release: Release, chart: Path, image: dict[str, Any]) -> None:
+    """Change the chart and the label without Helm's lookups, and revert the label. Only the last step changes the image."""
+    wait_for_labels(release, 'master')
+    for value in ('primary', 'master'):
+        prepare_for_rollout(release)
+        with overwriting_selector(release, f'offline apply of {value} with the old image', ROLLING_UPDATE, RESTORING):
+            release.apply_offline(label_values(value), chart)
+            release.wait_for_rollout()
+            wait_for_labels(release, value)
+    with costing_only_switchovers(release, 'offline apply of the new image', ROLLING_UPDATE):
+        release.apply_offline(image)
+        release.wait_for_rollout()
+
+
+def two_members(_cluster: Cluster, release: Release) -> None:
+    """The only candidate returns with a new address, usually within the HA cycle in which the leader's pod is deleted."""
+    release.prepare_for_fault()
+    for number in range(5):
+        with costing_only_switchovers(release, 'rolling update', 2):
+            release.upgrade({'podAnnotations': {'example.com/restart': str(number)}})
+            release.wait_for_rollout()
+
+
+def pooler_mode(_cluster: Cluster, release: Release) -> None:
+    def wait_for_pooler_pods(count: int) -> None:
+        release.space.wait(f'the Deployment has {count} pods',
+                           lambda: len(release.space.get('pods', '-l', 'app.kubernetes.io/name=patroni-pooler')['items']) == count)
+
+    def change_on_delete(mode: str, *pruned: str) -> None:
+        with costing_only_switchovers(release, f'OnDelete, offline apply of {mode}', 0):
+            release.apply_offline(pooler_values(mode) | {'updateStrategy': 'OnDelete'})
+            release.space.kubectl('delete', '--wait=false', *pruned)
+            # This exceeds the default grace period of a pod.
+            time.sleep(40)
+        with costing_only_switchovers(release, 'OnDelete, the pods restart', 1):
+            release.space.run(ROOT / 'deploy/kubernetes/roll', '-n', release.space.name, NAME)
+            release.wait_for_rollout()
+
+    release.prepare_for_fault()
+    with costing_only_switchovers(release, 'upgrade to deployment', ROLLING_UPDATE):
+        release.upgrade(pooler_values('deployment'))
+        release.wait_for_rollout()
+    with costing_only_switchovers(release, 'the Deployment restarts', 0):
+        release.space.kubectl('rollout', 'restart', f'deployment/{NAME}-pooler')
+        release.space.kubectl('rollout', 'status', '--timeout=5m', f'deployment/{NAME}-pooler')
+        wait_for_pooler_pods(2)
+    with costing_only_switchovers(release, 'rollback to sidecar', ROLLING_UPDATE):
+        release.roll_back()
+        release.wait_for_rollout()
+        wait_for_pooler_pods(0)
+    change_on_delete('deployment', f'service/{NAME}-sidecars')
+    change_on_delete('sidecar', f'deployment/{NAME}-pooler', f'service/{NAME}-poolers', f'poddisruptionbudget/{NAME}-pooler')
+    wait_for_pooler_pods(0)
 
 
 def changed_uid(_cluster: Cluster, release: Release) -> None:

@@ -1,4 +1,4 @@
-"""A release of the Helm chart, with clients that write through its read-write Service."""
+"""A release of the Helm chart, with clients that write through its read-write Service. New connections use PgBouncer if it is enabled."""
 
 import contextlib
 import json
@@ -32,7 +32,9 @@ class Release:
         self.sql("CREATE ROLE client LOGIN PASSWORD 'client' CONNECTION LIMIT 50;"
                   'CREATE TABLE ledger (id bigint PRIMARY KEY); GRANT INSERT ON ledger TO client')
         client = f'{server} user=client password=client'
-        self.connecting, self._connected = ConnectingWriter(client, interval), Writer(client)
+        if values.get('pgbouncer', {}).get('enabled'):
+            host = space.get('service', f'{NAME}-pooler')['spec']['clusterIP']
+        self.connecting, self._connected = ConnectingWriter(f'{client} host={host}', interval), Writer(client)
 
     def close(self) -> None:
         self.connecting.stop()
@@ -85,11 +87,11 @@ class Release:
         self._revisions.append((self._chart, self._values))
         self.space.run('helm', 'rollback', NAME, str(revision), '-n', self.space.name)
 
-    def apply_offline(self, values: dict[str, Any], chart: Path) -> None:
+    def apply_offline(self, values: dict[str, Any], chart: Path | None = None) -> None:
         """Like `upgrade`, but render without access to Kubernetes and apply on the server, as Argo CD does."""
         secrets = {'existingSecret': NAME, 'tls': {'from': 'secret', 'secretName': f'{NAME}-tls'}}
-        self._chart, self._values = chart, self._values | secrets | values
-        manifest = self.space.run('helm', 'template', NAME, chart, '-n', self.space.name, '-f', '-', text=json.dumps(self._values))
+        self._chart, self._values = chart or self._chart, self._values | secrets | values
+        manifest = self.space.run('helm', 'template', NAME, self._chart, '-n', self.space.name, '-f', '-', text=json.dumps(self._values))
         self.space.run('kubectl', 'apply', '-n', self.space.name, '--server-side', '--force-conflicts', '-f', '-', text=manifest)
 
     def scale(self, replicas: int) -> None:
@@ -145,9 +147,10 @@ class Release:
             streaming = self.sql("SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'")
             if set(streaming) != members - {self.leader()}:
                 raise Failed(f'these replicas are streaming: {streaming}')
-            return len(members) == 1 or self.sql("SELECT bool_or(sync_state = 'quorum') FROM pg_stat_replication") == ['t']
+            is_synchronous = len(members) > 1 and self._values.get('dcs', {}).get('synchronous_mode', True)
+            return not is_synchronous or self.sql("SELECT bool_or(sync_state = 'quorum') FROM pg_stat_replication") == ['t']
 
-        self.space.wait('all replicas are streaming, and commits are synchronous', are_streaming)
+        self.space.wait('all replicas are streaming, and commits are synchronous if configured', are_streaming)
 
     def wait_until_healthy(self) -> str:
         self._wait_for_members()

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart cede4dcb7a0421c5
+# Rendered by scripts/render-charts from chart 16b11300416cbb49
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -218,6 +218,8 @@ subjects:
 ---
 # Source: patroni/templates/pgbouncer.yaml
 # Every PgBouncer routes clients to the primary. Only readiness removes the PgBouncer of a failed node from this Service.
+# The selector also matches the pods of the other mode, and the named port excludes those without PgBouncer. It differs between the
+# modes because the pods of chart 3.4.0 have only one of the two labels.
 apiVersion: v1
 kind: Service
 metadata:
@@ -230,12 +232,29 @@ metadata:
 spec:
   type: "ClusterIP"
   selector:
-    application: patroni
     cluster-name: "no"
   ports:
   - port: 5432
-    targetPort: 6432
+    targetPort: pgbouncer
     protocol: TCP
+---
+# Source: patroni/templates/pgbouncer.yaml
+# After a change of the mode, the pods of the deleted Deployment serve clients until this Service accepts a connection.
+apiVersion: v1
+kind: Service
+metadata:
+  name: 'no-sidecars'
+  labels:
+    application: patroni
+    cluster-name: "no"
+    app.kubernetes.io/managed-by: "Helm"
+    helm.sh/chart: "patroni-3.5.0"
+spec:
+  selector:
+    application: patroni
+    cluster-name: "no"
+  ports:
+  - {port: 6432, targetPort: pgbouncer, protocol: TCP}
 
 ---
 # Source: patroni/templates/services.yaml
@@ -343,6 +362,7 @@ spec:
       labels:
         application: patroni
         cluster-name: "no"
+        patroni/client-of: "no"
       annotations:
         # Restarts the pods when `config` changes. A change to `dcs` requires no restart.
         patroni/config: "44136fa355b3678a"
@@ -789,7 +809,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: 'no-labels-d71eb'
+  name: 'no-labels-6466c'
   labels:
     application: patroni
     cluster-name: "no"
@@ -823,10 +843,11 @@ spec:
         args:
         - -c
         - |
-          command -v "$0" > /dev/null && exec "$0" "$@"
-          echo 'changing the role label requires an image for chart 3.5.0 or later'
+          command -v "$0" > /dev/null && exec "$0" -c "$@"
+          echo "changing the role label requires an image with $0"
           exit 0
-        - switch-labels
+        - python3
+        - "\"\"\"Makes the chart's Services select the role in their annotation `patroni/role`, without leaving them empty.\n\nAn agent that follows the Services takes its role label from the selector, or from that annotation if the selector has no role.\nA Service therefore selects the fixed label `patroni/role` until its pods are relabelled. Other members, such as those with an older\nimage, take the label from their environment. The Service selects their value until they have restarted.\n\nThe script is part of the chart, because the values might name an image of an earlier release.\n\"\"\"\nimport argparse\nimport json\nimport os\nimport re\nimport signal\nimport ssl\nimport sys\nimport time\nimport urllib.error\nimport urllib.request\nfrom dataclasses import dataclass\nfrom http import HTTPStatus\nfrom pathlib import Path\nfrom typing import Any\n\nACCOUNT = Path('/var/run/secrets/kubernetes.io/serviceaccount')\nFIELD_MANAGER = 'switch-labels'\nFIXED_LABEL = 'patroni/role'\n\nObject = dict[str, Any]\n\n\ndef request(path: str, patch: Object | None = None) -> Any:\n    host, port = os.environ['KUBERNETES_SERVICE_HOST'], os.environ['KUBERNETES_SERVICE_PORT']\n    address = f'[{host}]:{port}' if ':' in host else f'{host}:{port}'\n    namespace, token = ((ACCOUNT / name).read_text().strip() for name in ('namespace', 'token'))\n    message = urllib.request.Request(\n        f'https://{address}/api/v1/namespaces/{namespace}/{path}', json.dumps(patch).encode() if patch else None,\n        {'Authorization': f'Bearer {token}', 'Content-Type': 'application/merge-patch+json'}, method='PATCH' if patch else 'GET')\n    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)\n    tls.load_verify_locations(ACCOUNT / 'ca.crt')\n    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=tls))\n    with opener.open(message, timeout=10) as response:\n        return json.load(response)\n\n\n@dataclass\nclass Member:\n    name: str\n    labels: dict[str, str]\n    environment: dict[str, str | None]\n    follows_services: bool\n\n    @classmethod\n    def from_pod(cls, pod: Object) -> 'Member':\n        metadata, variables = pod['metadata'], pod['spec']['containers'][0].get('env', [])\n        return cls(metadata['name'], metadata['labels'], {entry['name']: entry.get('value') for entry in variables},\n                   'patroni/role-labels' in metadata.get('annotations', {}))\n\n    def configured_value(self, role: str) -> str | None:\n        return self.environment.get(f'PATRONI_KUBERNETES_{role}_LABEL_VALUE')\n\n    @property\n    def has_standby_leader_label(self) -> bool:\n        \"\"\"Whether the pod has a separate value for standby leaders, which does not follow the Services.\"\"\"\n        return self.labels.get('role') == self.configured_value('STANDBY_LEADER') != self.configured_value('LEADER')\n\n\nclass Service:\n    \"\"\"A Service as it was listed. A write fails with a conflict if the Service has changed since.\"\"\"\n\n    def __init__(self, service: Object, is_primary: bool) -> None:\n        self._metadata = service['metadata']\n        self._selector = {key: value for key, value in service['spec'].get('selector', {}).items() if key in ('role', FIXED_LABEL)}\n        self._wanted = self._metadata.get('annotations', {}).get(FIXED_LABEL)\n        self._role, self._fixed_value = ('LEADER', 'primary') if is_primary else ('FOLLOWER', 'replica')\n\n    def advance(self, members: list[Member]) -> str | None:\n        \"\"\"Take the next step, and return what remains to wait for.\"\"\"\n        self._release_selector()\n        # The Service has no selector with `store: endpoints`, and another label after `patronictl kubernetes migrate-labels`.\n        if not self._wanted or not self._selector:\n            return None\n        configured = [(member, member.configured_value(self._role) or self._wanted)\n                      for member in members if not member.follows_services]\n        in_use = {value for member, value in configured if member.labels.get('role') == value}\n        if in_use and self._selector not in [{'role': value} for value in in_use]:\n            self._select('role', min(in_use))\n        if outdated := [member.name for member, value in configured if value != self._wanted]:\n            return f'these pods to restart with the new role label, or with an image for chart 3.5.0 or later: {\", \".join(outdated)}'\n        if self._selector == {'role': self._wanted}:\n            return None\n        if self._selector != {FIXED_LABEL: self._fixed_value}:\n            self._select(FIXED_LABEL, self._fixed_value)\n        if unchanged := [member.name for member in members if not self._is_relabelled(member)]:\n            return f'these pods to change their role label: {\", \".join(unchanged)}'\n        # The EndpointSlice controller watches pods and Services separately, and must see the new labels first.\n        time.sleep(1)\n        self._select('role', self._wanted)\n        return None\n\n    def _is_relabelled(self, member: Member) -> bool:\n        has_wanted_role = member.labels.get('role') == self._wanted\n        if member.labels.get(FIXED_LABEL) == self._fixed_value:\n            return has_wanted_role or member.has_standby_leader_label\n        # The leader's new value might be the replicas' old one.\n        return not (has_wanted_role and self._role == 'LEADER')\n\n    def _select(self, label: str, value: str) -> None:\n        self._patch({'spec': {'selector': {'role': None, FIXED_LABEL: None} | {label: value}}})\n        self._selector = {label: value}\n        print(f'the Service \"{self._metadata[\"name\"]}\" selects {label}={value}', flush=True)\n        self._release_selector()\n\n    def _release_selector(self) -> None:\n        \"\"\"Give up the ownership, with which a server-side apply of another value would conflict.\"\"\"\n        entries = self._metadata.get('managedFields', [])\n        if (others := [entry for entry in entries if entry['manager'] != FIELD_MANAGER]) != entries:\n            self._patch({'metadata': {'managedFields': others or [{}]}})\n\n    def _patch(self, patch: Object) -> None:\n        metadata = patch.get('metadata', {}) | {'resourceVersion': self._metadata['resourceVersion']}\n        path = f'services/{self._metadata[\"name\"]}?fieldManager={FIELD_MANAGER}'\n        self._metadata = request(path, patch | {'metadata': metadata})['metadata']\n\n\ndef advance(scope: str) -> set[str]:\n    \"\"\"Take the next step for both Services, and return what remains to wait for.\"\"\"\n    query = f'?labelSelector=application%3Dpatroni,cluster-name%3D{scope}'\n    services = [Service(item, is_primary=item['metadata']['name'] == scope) for item in request(f'services{query}')['items']\n                if item['metadata']['name'] in (scope, f'{scope}-repl')]\n    members = [Member.from_pod(pod) for pod in request(f'pods{query}')['items']\n               if re.fullmatch(rf'{scope}-\\d+', pod['metadata']['name']) and pod['status'].get('phase') not in ('Succeeded', 'Failed')]\n    return {waiting for service in services if (waiting := service.advance(members))}\n\n\ndef switch(scope: str) -> None:\n    # SIGTERM must not end the program while it owns a selector. PID 1 receives the signal only if it is blocked or handled.\n    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])\n    reported: set[str] = set()\n    while True:\n        try:\n            if not (waiting := advance(scope)):\n                return\n        except urllib.error.HTTPError as error:\n            if error.code != HTTPStatus.CONFLICT:\n                raise\n            continue\n        for reason in sorted(waiting - reported):\n            print(f'waiting for {reason}', flush=True)\n        reported = waiting\n        if signal.sigtimedwait([signal.SIGTERM], 1):\n            sys.exit(128 + signal.SIGTERM)\n\n\ndef main() -> int:\n    parser = argparse.ArgumentParser(prog=FIELD_MANAGER, description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)\n    parser.add_argument('scope', help='the name of the cluster')\n    parser.add_argument('--required', action='store_true', help='a change is pending, so fail if a permission is missing')\n    options = parser.parse_args()\n    try:\n        switch(options.scope)\n    except OSError as error:\n        print(f'could not update the selectors of the Services: {error}', file=sys.stderr)\n        if isinstance(error, urllib.error.HTTPError) and error.code == HTTPStatus.FORBIDDEN:\n            print('HINT: To change the role label, allow the ServiceAccount to list, watch and patch Services.', file=sys.stderr)\n            return int(options.required)\n        return 1\n    return 0\n\n\nif __name__ == '__main__':\n    sys.exit(main())\n"
         - "no"
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:

@@ -1,2 +1,2 @@
-# Rendered by scripts/render-charts from chart cede4dcb7a0421c5
+# Rendered by scripts/render-charts from chart 16b11300416cbb49
 # Refused: a restored cluster cannot archive to the stanza that it is restored from. Install it under another name, or set backups.stanza

@@ -41,14 +41,14 @@ Without access to Kubernetes, nothing is checked.
 {{- end -}}
 {{- end -}}
 
-{{/* The pooler's Service would have no PgBouncer between the deletion of the old ones and the start of the new ones. */}}
+{{/* The PgBouncers of chart 3.4.0 would leave the Service before those of the other mode are ready. */}}
 {{- define "patroni.requireSamePoolerMode" -}}
 {{- $root := .root -}}
 {{- $service := lookup "v1" "Service" $root.Release.Namespace (print (include "patroni.scope" $root) "-pooler") -}}
-{{- if and $root.Values.pgbouncer.enabled $service -}}
+{{- if and $root.Values.pgbouncer.enabled $service (not (kindIs "string" (first $service.spec.ports).targetPort)) -}}
 {{- $mode := eq (dig "spec" "selector" "app.kubernetes.io/name" "" $service) "patroni-pooler" | ternary "deployment" "sidecar" -}}
 {{- if ne $mode $root.Values.pgbouncer.mode -}}
-{{- printf "cannot change pgbouncer.mode from %s, because PgBouncer's clients would be refused until the new pods are ready. HINT: Move the clients to the Service %q, upgrade with pgbouncer.enabled: false, and then enable it in the new mode." $mode (include "patroni.scope" $root) | fail -}}
+{{- printf "cannot change pgbouncer.mode together with the chart's version, because PgBouncer's clients would be refused until the new pods are ready. HINT: Upgrade with pgbouncer.mode: %s, and change the mode when all pods have restarted." $mode | fail -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

@@ -42,7 +42,21 @@ pgbouncer.ini: |
 - name: pgbouncer
   image: {{ .Values.pgbouncer.image | default (printf "%s:%s" .Values.image.repository .Values.image.tag) | quote }}
   imagePullPolicy: {{ .Values.image.pullPolicy | quote }}
+  {{- if eq .Values.pgbouncer.mode "deployment" }}
+  {{- /* After SIGTERM, one open transaction blocks the other clients, so PgBouncer is killed long before the grace period ends. */}}
+  command: [timeout, --foreground, --kill-after=30, '0', run-pgbouncer]
+  {{- /* A Service without a ready pod routes to its terminating pods. The pattern excludes a wildcard in another search domain. */}}
+  lifecycle:
+    preStop:
+      exec:
+        command:
+        - sh
+        - -c
+        - while getent hosts "$0" | grep -qF .svc. && ! pg_isready -q -h "$0" -p 6432 -U pgbouncer -d pgbouncer; do sleep 1; done
+        - '{{ include "patroni.scope" . }}-sidecars'
+  {{- else }}
   command: [run-pgbouncer]
+  {{- end }}
   securityContext: {{- include "patroni.containerSecurity" . | nindent 4 }}
   ports:
   - name: pgbouncer

@@ -2,8 +2,11 @@
 {{- if .Values.pgbouncer.enabled }}
 {{- $scope := include "patroni.scope" . }}
 {{- $isDeployment := eq .Values.pgbouncer.mode "deployment" }}
-{{- $selector := $isDeployment | ternary (printf "%s\napp.kubernetes.io/name: patroni-pooler" (include "patroni.clientLabel" .)) (include "patroni.selector" .) }}
+{{- $selector := printf "%s\napp.kubernetes.io/name: patroni-pooler" (include "patroni.clientLabel" .) }}
+{{- $clusterLabel := printf "cluster-name: %q" $scope }}
 # Every PgBouncer routes clients to the primary. Only readiness removes the PgBouncer of a failed node from this Service.
+# The selector also matches the pods of the other mode, and the named port excludes those without PgBouncer. It differs between the
+# modes because the pods of chart 3.4.0 have only one of the two labels.
 apiVersion: v1
 kind: Service
 metadata:
@@ -14,12 +17,24 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.pgbouncer.service.type | quote }}
-  selector: {{- $selector | nindent 4 }}
+  selector: {{- $isDeployment | ternary (include "patroni.clientLabel" .) $clusterLabel | nindent 4 }}
   ports:
   - port: {{ .Values.service.port }}
-    targetPort: 6432
+    targetPort: pgbouncer
     protocol: TCP
-{{- if $isDeployment }}
+{{- if not $isDeployment }}
+---
+# After a change of the mode, the pods of the deleted Deployment serve clients until this Service accepts a connection.
+apiVersion: v1
+kind: Service
+metadata:
+  name: '{{ $scope }}-sidecars'
+  labels: {{- include "patroni.labels" . | nindent 4 }}
+spec:
+  selector: {{- include "patroni.selector" . | nindent 4 }}
+  ports:
+  - {port: 6432, targetPort: pgbouncer, protocol: TCP}
+{{- else }}
 {{- include "patroni.requirePoolerAccess" . }}
 ---
 # A stopping primary resolves this name to pause every PgBouncer, including one that is starting or stopping.
@@ -48,10 +63,13 @@ spec:
     metadata:
       labels:
         {{- $selector | nindent 8 }}
+        {{ $clusterLabel }}
       annotations:
         patroni/pgbouncer: {{ include "patroni.pgbouncerSettings" . | sha256sum | trunc 16 | quote }}
     spec:
       automountServiceAccountToken: false
+      # This limits only the wait for a sidecar, which with OnDelete starts when an operator restarts a member.
+      terminationGracePeriodSeconds: 604800
       {{- include "patroni.auxiliaryPod" . | trim | nindent 6 }}
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . | quote }}

@@ -36,6 +36,7 @@ spec:
     metadata:
       labels:
         {{- include "patroni.selector" . | nindent 8 }}
+        {{- if $hasSidecar }}{{- include "patroni.clientLabel" . | nindent 8 }}{{- end }}
         {{- with .Values.podLabels }}{{- toYaml . | nindent 8 }}{{- end }}
       annotations:
         # Restarts the pods when `config` changes. A change to `dcs` requires no restart.

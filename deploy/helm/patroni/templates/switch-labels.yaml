@@ -34,10 +34,11 @@ spec:
     args:
     - -c
     - |
-      command -v "$0" > /dev/null && exec "$0" "$@"
-      echo 'changing the role label requires an image for chart 3.5.0 or later'
+      command -v "$0" > /dev/null && exec "$0" -c "$@"
+      echo "changing the role label requires an image with $0"
       exit {{ $isChanging | ternary 1 0 }}
-    - switch-labels
+    - python3
+    - {{ .Files.Get "files/switch-labels.py" | quote }}
     - {{ include "patroni.scope" . | quote }}
     {{- if $isChanging }}
     - --required

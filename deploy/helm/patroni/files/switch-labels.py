@@ -1,9 +1,10 @@
-#!/usr/bin/env python3
 """Makes the chart's Services select the role in their annotation `patroni/role`, without leaving them empty.
 
 An agent that follows the Services takes its role label from the selector, or from that annotation if the selector has no role.
 A Service therefore selects the fixed label `patroni/role` until its pods are relabelled. Other members, such as those with an older
 image, take the label from their environment. The Service selects their value until they have restarted.
+
+The script is part of the chart, because the values might name an image of an earlier release.
 """
 import argparse
 import json
@@ -84,7 +85,7 @@ class Service:
         if in_use and self._selector not in [{'role': value} for value in in_use]:
             self._select('role', min(in_use))
         if outdated := [member.name for member, value in configured if value != self._wanted]:
-            return f'these pods to restart with the current image: {", ".join(outdated)}'
+            return f'these pods to restart with the new role label, or with an image for chart 3.5.0 or later: {", ".join(outdated)}'
         if self._selector == {'role': self._wanted}:
             return None
         if self._selector != {FIXED_LABEL: self._fixed_value}:
@@ -151,7 +152,7 @@ def switch(scope: str) -> None:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(prog=FIELD_MANAGER, description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument('scope', help='the name of the cluster')
     parser.add_argument('--required', action='store_true', help='a change is pending, so fail if a permission is missing')
     options = parser.parse_args()
