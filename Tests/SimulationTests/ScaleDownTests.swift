@@ -1,7 +1,6 @@
 // Clusters in failsafe mode that are reduced to one member, whose agent has just restarted.
 
 import PatroniConfiguration
-import PatroniPlatform
 import PatroniSupport
 import TestSupport
 import Testing
@@ -23,17 +22,7 @@ import Testing
         (plan.totalDuration, plan.faultsEnd, plan.recoveryDeadline) = (.seconds(300), .seconds(800), .seconds(801))
         plan.commands = commands.map { PlannedCommand(command: $0.0, at: .seconds($0.at)) }
         plan.faults = faults
-        return await withCheckedContinuation { [plan] continuation in
-            let code = DedicatedThread.start(name: "scale-down", stackBytes: 16 << 20) {
-                var lines: [String] = []
-                let result = SimulationRun.run(plan, configurations: SimulatedConfigurationCache()) { _, actor, text in
-                    if case .member(1) = actor { lines.append(text) }
-                }
-                #expect(result.violation == nil)
-                continuation.resume(returning: lines.joined(separator: "\n"))
-            }
-            precondition(code == 0, "could not start a thread")
-        }
+        return await plan.events(of: 1)
     }
 
     private func remove(_ member: Int) -> OperatorCommand { .stopAgent(member, startAfter: .seconds(100)) }

@@ -86,6 +86,12 @@ final class ShutdownCoordinator {
     {
         if !isHalted { await publisher.beginSyncStandbyOptOut() }
         let renewal = leaseKeeper.startRenewing()
+        // A successor's pod might have been replaced, with a new address, since the last HA cycle.
+        if lease.isValid, cluster.current != nil,
+            let latest = try? await dcs.readLatestCluster(by: min(now + .seconds(2), lease.dcsRequestDeadline()))
+        {
+            cluster.recordMembers(latest.members)
+        }
         let result = await run(observations.current(), purpose: purpose)
         renewal.cancel()
         if let text = result.text { log.log(level: result.handoverFailure == nil ? .info : .warning, "\(text)") }

@@ -45,6 +45,9 @@ final class ClusterCache {
         }
     }
 
+    /// Updates only the members, because the other keys must pass the checks of an HA cycle.
+    func recordMembers(_ members: [Member]) { current?.members = members }
+
     func markDCSUnreachable() { current = nil }
 
     /// Remembers the versions in `cluster`, so that a later read with older versions is detected as a rollback.

@@ -15,11 +15,11 @@ final class SimulatedConfigurationCache {
     private let loader = ConfigurationLoader(path: nil, environment: [:])
     private let pathContext = PathResolutionContext(homeDirectory: "/nowhere", workingDirectory: "/nowhere")
 
-    func localConfigurationValues(_ plan: SimulationPlan, _ member: Int, tags: JSONObject) -> JSONObject {
+    func localConfigurationValues(_ plan: SimulationPlan, _ member: Int, tags: JSONObject, apiPort: Int) -> JSONObject {
         let name = SimulatedMember.name(member).text
         return [
             "scope": "model", "name": .string(name), "site": JSON(plan.members[member].site?.text),
-            "restapi": ["listen": "127.0.0.1:1", "connect_address": .string("\(name):8008")],
+            "restapi": ["listen": "127.0.0.1:1", "connect_address": .string("\(name):\(apiPort)")],
             "embedded": ["path": "/nowhere/store.db"],
             "bootstrap": ["dcs": .object(plan.dynamicConfiguration)],
             "tags": .object(tags),
@@ -35,13 +35,14 @@ final class SimulatedConfigurationCache {
 
     /// Returns the member's layered configuration. `copy` is the dynamic configuration as saved in the member's data
     /// directory.
-    func configuration(_ plan: SimulationPlan, _ member: Int, tags: JSONObject, copy: JSONObject?)
+    func configuration(_ plan: SimulationPlan, _ member: Int, tags: JSONObject, apiPort: Int, copy: JSONObject?)
         -> LayeredConfiguration?
     {
         let site = plan.members[member].site?.text ?? ""
-        let key = "\(member) \(site) \(plan.dynamicConfiguration.text()) \(tags.text()) \(copy?.text() ?? "")"
+        let key =
+            "\(member) \(apiPort) \(site) \(plan.dynamicConfiguration.text()) \(tags.text()) \(copy?.text() ?? "")"
         if let known = layeredByKey[key] { return known }
-        let loaded = LocalConfiguration(values: localConfigurationValues(plan, member, tags: tags))
+        let loaded = LocalConfiguration(values: localConfigurationValues(plan, member, tags: tags, apiPort: apiPort))
         let made = try? LayeredConfiguration(
             loader: loader, loaded: loaded, at: pathContext,
             alone: localOnlyConfiguration(plan, member: member, tags: tags, values: loaded.values),
@@ -55,7 +56,7 @@ final class SimulatedConfigurationCache {
         _ plan: SimulationPlan, member: Int, tags: JSONObject, values tree: JSONObject
     ) -> EffectiveConfiguration? {
         let site = plan.members[member].site?.text ?? ""
-        let key = "\(member) \(site) \(tags.text())"
+        let key = "\(member) \(site) \(tags.text()) \(tree["restapi"]?.text() ?? "")"
         var file =
             localConfigurationsByKey[key] ?? (try? EffectiveConfiguration(local: tree, dynamic: [:], at: pathContext))
         localConfigurationsByKey[key] = file
@@ -67,7 +68,7 @@ final class SimulatedConfigurationCache {
 extension SimulationWorld {
     func configuration(of index: Int) -> LayeredConfiguration? {
         configurationCache.configuration(
-            plan, members[index].configurationOwnerIndex, tags: members[index].tags,
+            plan, members[index].configurationOwnerIndex, tags: members[index].tags, apiPort: members[index].apiPort,
             copy: members[index].savedConfiguration)
     }
 }

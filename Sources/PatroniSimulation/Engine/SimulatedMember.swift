@@ -12,6 +12,8 @@ struct SimulatedMember {
     let isReservedForClone: Bool
     /// The number of times that the host has been rebooted.
     var rebootCount = 0
+    /// The port of the REST API, which stands for the member's address.
+    var apiPort = 8008
     /// Whether a fault redirects this member's peer requests to the members of a different cluster.
     var reachesOtherCluster = false
     var clock: MemberClock

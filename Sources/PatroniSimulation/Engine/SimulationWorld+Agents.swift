@@ -9,9 +9,10 @@ import PatroniSupport
 
 extension SimulationWorld {
     func startAgent(_ index: Int) {
-        guard members[index].agentProcess == nil, members[index].agentDownCount == 0, members[index].isAgentEnabled,
-            let keeper = configuration(of: index)
+        guard members[index].agentProcess == nil, members[index].agentDownCount == 0, members[index].isAgentEnabled
         else { return }
+        if plan.changesAddresses { members[index].apiPort += 1 }
+        guard let keeper = configuration(of: index) else { return }
         let agentProcess = SimulatedAgentProcess(number: agentProcesses.count, memberIndex: index)
         agentProcesses.append(agentProcess)
         members[index].agentProcess = agentProcess

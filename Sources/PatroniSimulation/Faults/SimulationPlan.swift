@@ -49,6 +49,8 @@ struct SimulationPlan {
     var slowness: Slowness?
     /// Whether all agents start simultaneously.
     var startsAgentsSimultaneously = false
+    /// Whether every agent process has a new address, as in a pod. A status request to an earlier address times out.
+    var changesAddresses = false
     /// The time at which all faults have ended, relative to the start of the run.
     var faultsEnd: Duration
     /// The time by which the cluster must be healthy again, relative to the start of the run.

@@ -20,7 +20,7 @@ struct SimulatedHost: AgentHost {
         let member = world.members[own.memberIndex]
         return LocalConfiguration(
             values: world.configurationCache.localConfigurationValues(
-                world.plan, member.configurationOwnerIndex, tags: member.tags))
+                world.plan, member.configurationOwnerIndex, tags: member.tags, apiPort: member.apiPort))
     }
 
     func saveDynamicConfiguration(

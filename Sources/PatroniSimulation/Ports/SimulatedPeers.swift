@@ -24,7 +24,7 @@ struct SimulatedPeers: PeerClient {
         let heard = await world.wait(own, otherwise: unanswered) { number in
             let poll = ResponseCollector(unanswered)
             world.schedule(at: end) { world.resumeTask(in: own, waitID: number, returning: poll.results) }
-            for (place, member) in targets.enumerated() {
+            for (place, member) in targets.enumerated() where !hasOutdatedAddress(member) {
                 world.requestStatus(from: own.memberIndex, to: member.name) { response in
                     poll.results[place].response = response
                     poll.pending.remove(place)
@@ -37,6 +37,11 @@ struct SimulatedPeers: PeerClient {
         }
         world.trace.log(world.now, .member(own.memberIndex), "hears: \(words.joined(separator: ", "))")
         return heard
+    }
+
+    private func hasOutdatedAddress(_ member: Member) -> Bool {
+        world.plan.changesAddresses
+            && !world.members.contains { member.apiURL?.contains("//\($0.name):\($0.apiPort)/") == true }
     }
 
     /// Sends the failsafe request to all members, and retries until each member has responded or the deadline passes.
