@@ -55,12 +55,21 @@ import Testing
         await former.close()
     }
 
-    @Test func `the holder of the legacy lock creates the Lease with a renewal`() async throws {
+    @Test(arguments: [false, true])
+    func `the holder of one lock object creates the other with a renewal`(holdsLease: Bool) async throws {
         let bench = try await StoreBench(.leaseAndEndpoints)
-        let settings = try #require(bench.kubernetes).settings { $0.usesEndpoints = true }
+        let settings = try #require(bench.kubernetes).settings {
+            $0.usesEndpoints = true
+            $0.leaderLockObjectType = holdsLease ? .lease : .configMapOrEndpoints
+        }
         let before = try await bench.store("a", .kubernetes(settings))
         #expect(await before.acquireLeader(by: bench.soon()).isHeld)
         await before.close()
+
+        let other = try await bench.store("b")
+        #expect(try await other.readLatestCluster(by: bench.soon()).leaderName == "a")
+        #expect(await other.renewLeader(by: bench.soon()).outcome == .lostTo("a"))
+        await other.close()
 
         let restarted = try await bench.store("a")
         #expect(try await restarted.readLatestCluster(by: bench.soon()).leaderName == "a")

@@ -85,8 +85,10 @@ extension KubernetesDCS {
             }
             if other != nil { return .finish(.conflict) }
             let record = LeaderRecord(current?.annotations ?? [:])
-            // This member has just renewed the legacy lock, and no other member has ever held the Lease.
-            let startsMigration = names.legacyLock != nil && lock == names.mainLock && record.isUnused
+            // No member has ever held this object, and this member holds the Lease or has just renewed the legacy lock.
+            let startsMigration =
+                names.legacyLock != nil && record.isUnused
+                && (lock == names.mainLock || observedLock.main.record.leader == member.text)
             if claim == .renewal, record.leader != member.text, !startsMigration { return .finish(.conflict) }
             var write = leaderRecordWrite(lock, over: current)
             write.annotations += report
