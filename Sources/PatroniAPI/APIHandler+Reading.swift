@@ -7,6 +7,7 @@ import PatroniConfiguration
 import PatroniDiagnostics
 import PatroniHTTP
 import PatroniPlatform
+import PatroniPooler
 import PatroniPorts
 import PatroniSupport
 
@@ -70,10 +71,21 @@ extension APIHandler {
     }
 
     func whyPage(_ request: ServerRequest) async -> ServerResponse {
+        if request.valuelessQueryParameters.contains("handover") { return .json(200, .object(await handoverPage.json)) }
         var page = await makeWhyPage(request.freshness ?? .periodic)
         page.includesLeaderChanges = request.valuelessQueryParameters.contains("leader_changes")
         guard request.prefersPlainText else { return .json(200, .object(page.json)) }
         return .page(200, "text/plain; charset=utf-8", Array(page.text(zone: LocalTimeZone.offset).utf8))
+    }
+
+    /// See ``HandoverCheck/endpoint``.
+    private var handoverPage: WhyPage {
+        get async {
+            var health = MemberHealth()
+            health.problems = await checks.poolerHealth(.periodic)?.problems ?? []
+            return await WhyPage(
+                of: publishedStatus.current, backend: backend, backups: nil, health: health, time: time)
+        }
     }
 
     private func makeWhyPage(_ freshness: Freshness) async -> WhyPage {

@@ -8,11 +8,14 @@ import PatroniSupport
 
 /// The losses are warnings and not errors, because scripts expect Patroni's conditions for a switchover.
 package struct HandoverCheck: Sendable {
+    /// `GET /why` without the checks of PostgreSQL and the backups, which can take seconds. Earlier releases run them.
+    package static let endpoint = "why?handover"
+
     /// The members that the leader could choose, with the losses of each.
     package private(set) var candidates: [(member: Member, losses: [HandoverLoss])] = []
     private var unresponsiveLeader: MemberName?
 
-    /// `fetchWhy` returns a member's response to `GET /why`, or nil if there is none.
+    /// `fetchWhy` returns a member's response from ``endpoint``, or nil if there is none.
     package init(
         _ request: FailoverRequest, in cluster: Cluster, _ settings: ClusterSettings,
         fetchWhy: @escaping @Sendable (Member) async -> JSON?

@@ -87,6 +87,19 @@ import Testing
         #expect(try await told { $0.settings.synchronousMode = .off } == nil)
     }
 
+    @Test func `the page for a handover lists the slots, and omits the checks, which can wait for a lagging replica`()
+        async throws
+    {
+        try await withAPI(.primary { $0.diagnosticConditions.failoverSlots = ["cdc"] }) { api in
+            api.backend.change { $0.health.problems = [ClusterProblem(.replicationStalled, message: "", advice: "")] }
+            for (path, count) in [("/why", 1), ("/why?handover", 0)] {
+                let page = try JSON.parse(try await api.send(.get, path).body)
+                #expect(page["failover_slots"] == ["cdc"])
+                #expect(MemberHealth(page: page)?.problems.count == count)
+            }
+        }
+    }
+
     /// `reinit --wait` reads it.
     @Test func `the last task that failed is told, with its reason`() async throws {
         var log = try Self.log()

@@ -151,7 +151,9 @@ struct SwitchoverCommand: Sendable {
     private func warnings(for request: SwitchoverRequest) async -> [Finding] {
         guard request.action == .switchover else { return [] }
         let failover = FailoverRequest(leader: request.leader, candidate: request.candidate, site: request.site)
-        let check = await HandoverCheck(failover, in: cluster, settings) { await backend.fetchJSON("why", from: $0) }
+        let check = await HandoverCheck(failover, in: cluster, settings) {
+            await backend.fetchJSON(HandoverCheck.endpoint, from: $0)
+        }
         for warning in check.warnings { log.warning("switchover: \(warning.text)") }
         return check.warnings
     }

@@ -58,7 +58,7 @@ struct VirtualIPHandover: Sendable {
         guard !snapshot.settings.isPaused, let cluster = snapshot.cluster else { return nil }
         let request = FailoverRequest(leader: snapshot.name, candidate: nil)
         let check = await HandoverCheck(request, in: cluster, snapshot.settings) {
-            await backend.fetchJSON("why", from: $0)
+            await backend.fetchJSON(HandoverCheck.endpoint, from: $0)
         }
         let candidates = check.candidates.filter { $0.losses.isEmpty && $0.member.replicationState == "streaming" }
         return candidates.map(\.member).max { $0.tags.failoverPriority < $1.tags.failoverPriority }?.name

@@ -103,7 +103,7 @@ extension ControlSession {
         -> [Finding]
     {
         await HandoverCheck(request, in: cluster, settings) {
-            await self.fetchJSON("why", from: $0, within: .seconds(2))
+            await self.fetchJSON(HandoverCheck.endpoint, from: $0, within: .seconds(2))
         }
         .warnings
     }
@@ -118,7 +118,9 @@ extension ControlSession {
             let members = cluster.members.filter {
                 ($0.name == cluster.leaderName) == isLeader && $0.upgradeProtocolVersion != nil
             }
-            fetched.merge(await members.queryAll { await self.fetchJSON("why", from: $0, within: .seconds(2)) }) { $1 }
+            fetched.merge(
+                await members.queryAll { await self.fetchJSON(HandoverCheck.endpoint, from: $0, within: .seconds(2)) }
+            ) { $1 }
         }
         let pages = fetched.compactMapValues(\.self)
         let poolerProblems = cluster.members.flatMap { MemberHealth(page: pages[$0.name])?.problems ?? [] }
