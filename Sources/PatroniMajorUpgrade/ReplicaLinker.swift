@@ -10,9 +10,9 @@ import SystemPackage
 
 @PostgresActor
 final class ReplicaLinker {
-    /// The replay is given up if it has not advanced for this long, although it has or expects more WAL.
+    /// The replay is given up if it has made no progress for this long, or has slept for this long before one record.
     private static let stallTimeout = Duration.seconds(30)
-    /// The same limit for a replica that can only find more WAL in `pg_wal` or in the archive.
+    /// The limit on sleep for a replica that can only find more WAL in `pg_wal` or in the archive.
     private static let idleTimeout = Duration.seconds(2)
     private static let replayQuery = """
         SELECT pg_catalog.pg_last_wal_replay_lsn() AS replayed, pg_catalog.pg_is_wal_replay_paused() AS paused,
@@ -54,21 +54,26 @@ final class ReplicaLinker {
 
     func replay(to bundle: UpgradeBundle) async throws(JobFailure) {
         _ = try await requireUndelayedServer()
-        var (position, lastProgress) = (LSN.zero, time.now)
+        var (position, sleepTime, sleepLimit) = (LSN.zero, Duration.zero, Self.idleTimeout)
+        var (activity, sampledAt, lastProgress) = (ReplayActivity(), time.now, time.now)
         while tracker.isRunning, !Task.isCancelled {
             let row = await query(Self.replayQuery, "\(bundle.finalCheckpoint)")
-            if let replayed = row?.lsn("replayed"), replayed > position {
-                (position, lastProgress) = (replayed, time.now)
-            }
-            if position > bundle.finalCheckpoint { return }
-            let stalled = time.now - lastProgress
-            // The control file decides about a server that does not respond.
-            guard let row else { if stalled < Self.idleTimeout { continue } else { return } }
-            if row.bool("paused") || stalled > (row.bool("expects_wal") ? Self.stallTimeout : Self.idleTimeout) {
+            let replayed = row?.lsn("replayed") ?? position
+            if replayed > bundle.finalCheckpoint { return }
+            if let row { sleepLimit = row.bool("expects_wal") ? Self.stallTimeout : Self.idleTimeout }
+            let previous = exchange(&activity, with: await tracker.sampleReplayActivity())
+            let now = time.now
+            if activity.hasProgressed(since: previous) { lastProgress = now }
+            if activity.isSleeping { sleepTime += now - sampledAt }
+            if replayed > position { (position, sleepTime, lastProgress) = (replayed, .zero, now) }
+            sampledAt = now
+            if row?.bool("paused") == true || sleepTime > sleepLimit || now - lastProgress > Self.stallTimeout {
+                // The control file decides about a server that does not respond.
+                if row == nil { return }
                 throw JobFailure(
                     "its replay has stopped at \(position), before the primary's shutdown at \(bundle.finalCheckpoint)")
             }
-            if stalled > .milliseconds(500) { _ = await query(Self.terminationQuery) }
+            if sleepTime > .milliseconds(500) { _ = await query(Self.terminationQuery) }
             await time.sleep(until: time.now + .milliseconds(100))
         }
     }
@@ -87,14 +92,11 @@ final class ReplicaLinker {
         await offPool { try? DurableFile.remove(file) }
     }
 
-    /// Returns nil after an error, and then not before 100 ms have passed.
+    /// Returns nil after an error.
     private func query(_ sql: String, _ parameters: String...) async -> SQLRow? {
-        let (login, start) = (connections.maintenanceConnectionString, time.now)
-        if let rows = try? await SQLConnection.queryOnce(login, sql, parameters, by: start + .seconds(10), time: time) {
-            return rows.first
-        }
-        await time.sleep(until: start + .milliseconds(100))
-        return nil
+        try? await SQLConnection.queryOnce(
+            connections.maintenanceConnectionString, sql, parameters, by: time.now + .seconds(10), time: time
+        ).first
     }
 
     private func requireUndelayedServer() async throws(JobFailure) -> LocalServer {

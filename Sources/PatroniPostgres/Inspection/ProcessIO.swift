@@ -4,15 +4,17 @@ import PatroniPlatform
 import SystemPackage
 
 struct ProcessIO: Sendable, Hashable {
-    /// The bytes that the process has read with system calls, whether or not they came from a disk.
+    /// The bytes that the process has passed to system calls, whether or not a disk was involved.
     let bytesRead: UInt64
+    let bytesWritten: UInt64
 
     /// Returns nil if the process has exited, or if the kernel has no I/O accounting. This call blocks.
     init?(of pid: Int32) {
         let lines = ((try? FileReading.text(FilePath("/proc/\(pid)/io"))) ?? "").split(separator: "\n")
-        guard let read = lines.first(where: { $0.hasPrefix("rchar: ") }).flatMap({ UInt64($0.dropFirst(7)) }) else {
-            return nil
+        func counter(_ label: String) -> UInt64? {
+            lines.first { $0.hasPrefix(label) }.flatMap { UInt64($0.dropFirst(label.count)) }
         }
-        bytesRead = read
+        guard let read = counter("rchar: "), let written = counter("wchar: ") else { return nil }
+        (bytesRead, bytesWritten) = (read, written)
     }
 }

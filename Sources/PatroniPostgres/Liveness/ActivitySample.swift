@@ -62,7 +62,7 @@ extension ActivitySample {
 
 extension ActivitySample.Process {
     /// Returns nil if the process has exited. This call blocks.
-    fileprivate init?(reading entry: ProcessEntry) {
+    init?(reading entry: ProcessEntry) {
         guard let status = try? FileReading.text(FilePath("/proc/\(entry.pid)/status")),
             let title = ProcessTable.commandLine(of: entry.pid).first
         else { return nil }

@@ -47,6 +47,13 @@ package final class PostmasterTracker {
     var runningPostmaster: Postmaster? { postmaster?.hasExited == false ? postmaster : nil }
     package var isRunning: Bool { runningPostmaster != nil }
 
+    package func sampleReplayActivity() async -> ReplayActivity {
+        guard let pid = await runningPostmaster?.children().first(where: \.isStartupProcess)?.pid else {
+            return ReplayActivity()
+        }
+        return await offPool { ReplayActivity(startupProcess: pid) }
+    }
+
     /// Searches for a running postmaster that this agent did not start, and returns it. Returns nil if there is none or
     /// if it is already being tracked.
     func discover(by deadline: Moment) async -> Postmaster? {
