@@ -83,8 +83,8 @@ extension UnsupportedReplacer: MajorUpgrading where Plan == MajorUpgrade {
 
 extension UnsupportedReplacer: ReplicaLinking {
     func obstacle(following leader: Member?) async -> String? { failure.explanation }
-    func replay(to bundle: UpgradeBundle) async throws(JobFailure) { throw failure }
-    func verifyStoppedReplica(for bundle: UpgradeBundle) async throws(JobFailure) { throw failure }
+    func replay(to bundle: UpgradeBundle) async throws(JobFailure) {}
+    func verifyStoppedReplica(for bundle: UpgradeBundle) async throws(JobFailure) {}
     func report(method: String?, isTentative: Bool) async {}
     func deleteBundle() async {}
 }

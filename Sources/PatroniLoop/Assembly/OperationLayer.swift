@@ -59,8 +59,9 @@ struct OperationLayer {
             bootstrapper: ports.server.bootstrapper, lostWAL: ports.server.lostWAL, callbacks: ports.callbacks,
             time: ports.time)
         let links = ReplicaLinkCoordinator(
-            config: state.config, cluster: state.cluster, upgradeFiles: services.upgradeFiles, provisioner: provisioner,
-            upgrader: ports.server.upgrader, peers: ports.peers, time: ports.time, log: ports.logger)
+            config: state.config, cluster: state.cluster, plans: services.upgradePlan,
+            upgradeFiles: services.upgradeFiles, provisioner: provisioner, upgrader: ports.server.upgrader,
+            peers: ports.peers, time: ports.time, log: ports.logger)
         upgrades = ReplacementComponents(
             ports.server.upgrader, plans: services.upgradePlan, lifecycle: postgresLifecycle, provisioner: provisioner,
             links: links, ports: ports, state: state, leadership: leadership, services: services)

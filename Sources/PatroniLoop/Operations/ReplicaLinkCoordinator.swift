@@ -16,6 +16,7 @@ final class ReplicaLinkCoordinator {
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
+    private let plans: ReplacementPlanClient<MajorUpgrade>
     private let upgradeFiles: UpgradeFiles
     private let provisioner: DataProvisioner
     private let upgrader: any MajorUpgrading
@@ -24,11 +25,12 @@ final class ReplicaLinkCoordinator {
     private let log: Logger
 
     init(
-        config: ActiveConfiguration, cluster: ClusterCache, upgradeFiles: UpgradeFiles, provisioner: DataProvisioner,
-        upgrader: any MajorUpgrading, peers: any PeerClient, time: any TimeSource, log: Logger
+        config: ActiveConfiguration, cluster: ClusterCache, plans: ReplacementPlanClient<MajorUpgrade>,
+        upgradeFiles: UpgradeFiles, provisioner: DataProvisioner, upgrader: any MajorUpgrading, peers: any PeerClient,
+        time: any TimeSource, log: Logger
     ) {
         (self.config, self.cluster, self.upgradeFiles, self.provisioner) = (config, cluster, upgradeFiles, provisioner)
-        (self.upgrader, self.peers, self.time, self.log) = (upgrader, peers, time, log)
+        (self.plans, self.upgrader, self.peers, self.time, self.log) = (plans, upgrader, peers, time, log)
     }
 
     private var otherReplicas: [Member] {
@@ -40,8 +42,15 @@ final class ReplicaLinkCoordinator {
     func choosingReserve(for plan: MajorUpgrade) async -> MajorUpgrade {
         guard let checkpoint = plan.linking?.bundle?.finalCheckpoint else { return plan }
         let replicas = otherReplicas
-        let complete = await peers.status(of: replicas, by: time.now + .seconds(2)).filter {
-            $0.server.position ?? .zero > checkpoint && $0.response?.timeline ?? plan.oldTimeline == plan.oldTimeline
+        let statuses = await peers.status(of: replicas, by: time.now + .seconds(2))
+        // Writes are blocked, so the LSN of a slow replica is taken from its member key instead of waiting for it.
+        let latest = statuses.contains { $0.server.position == nil } ? try? await plans.readCluster() : nil
+        let complete = statuses.filter { status in
+            let member = status.server.position == nil ? latest?.member(status.name) : nil
+            let (position, timeline) = (
+                member?.position ?? status.server.position, member?.timeline ?? status.response?.timeline
+            )
+            return position ?? .zero > checkpoint && timeline ?? plan.oldTimeline == plan.oldTimeline
         }.map(\.name)
         var plan = plan
         plan.linking?.chooseReserve(among: replicas.filter { complete.contains($0.name) })
@@ -96,23 +105,24 @@ final class ReplicaLinkCoordinator {
             guard turn == .afterAnotherReplica, time.now - start < Self.reserveTimeout,
                 time.now - lastActivity < Self.inactivityTimeout
             else { break }
-            if await isAnotherReplicaLinking() { lastActivity = time.now }
+            if await mightAnotherReplicaBeLinking() { lastActivity = time.now }
             await time.sleep(until: time.now + .milliseconds(500))
         }
         throw JobFailure("this replica might have the last complete copy of the old cluster")
     }
 
-    /// A replica that is running might be about to link its files, or be catching up afterwards.
-    private func isAnotherReplicaLinking(isolation: isolated any Actor = #isolation) async -> Bool {
+    /// A replica that is running might be about to link its files, or be catching up afterwards. One that does not
+    /// respond counts until its member key expires.
+    private func mightAnotherReplicaBeLinking(isolation: isolated any Actor = #isolation) async -> Bool {
         let replicas = otherReplicas
-        for status in await peers.status(of: replicas, by: time.now + .seconds(2)) {
-            let state = status.response?.state
-            if state == .starting || state == .running { return true }
-            guard state == .creatingReplica, let member = replicas.first(where: { $0.name == status.name }) else {
-                continue
+        for (member, status) in zip(replicas, await peers.status(of: replicas, by: time.now + .seconds(2))) {
+            switch status.response?.state {
+            case nil, .starting, .running: return true
+            case .creatingReplica:
+                let page = await peers.fetchJSON("why", from: member, by: time.now + .seconds(2))
+                if page == nil || page?["rebuild_method_tentative"] == true { return true }
+            default: break
             }
-            let page = await peers.fetchJSON("why", from: member, by: time.now + .seconds(2))
-            if page?["rebuild_method_tentative"] == true { return true }
         }
         return false
     }
