@@ -5,11 +5,11 @@ import PatroniPlatform
 import PatroniSupport
 
 /// The operator's choice of how the replicas get the upgraded cluster.
-enum ReplicaMethod {
+enum ReplicaMethod: Equatable {
     /// Replicas link their files, provided that one can keep a copy of the old cluster meanwhile.
     case link
     case linkLastReplica
-    case copy
+    case copy(because: String)
 }
 
 extension ReplacementPrecheck {
@@ -21,14 +21,15 @@ extension ReplacementPrecheck {
             member.report.supportsLinks ? member.report.linkObstacle : "it runs an earlier release of patroni-swift"
         }
         // A leader can publish a bundle even if it could not link its own files as a replica.
-        let common = method == .copy ? "base backups were requested" : leader.report.bundleObstacle(on: leader.name)
+        let choice: String? = if case .copy(let reason) = method { reason } else { nil }
+        let common = choice ?? leader.report.bundleObstacle(on: leader.name)
         // Only a streaming replica receives the primary's shutdown checkpoint.
         let streaming = view.cluster.members.filter { $0.name != leader.name && $0.replicationState == "streaming" }
         var linking: [MemberName] = []
         for replica in replicas {
             if let reason = common ?? obstacle(replica) {
                 clusterReport.addFinding(
-                    method == .copy ? .ok : .notice, "\(replica.name) will take a base backup, because \(reason)")
+                    choice == nil ? .notice : .ok, "\(replica.name) will take a base backup, because \(reason)")
             } else if method == .link, streaming.allSatisfy({ $0.name == replica.name }) {
                 clusterReport.addFinding(
                     .notice, "\(replica.name) will take a base backup, because it has the last copy of the old cluster",

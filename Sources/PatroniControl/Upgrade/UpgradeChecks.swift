@@ -26,10 +26,18 @@ extension ReplacementPrecheck {
                 hint: "Wait for the previous upgrade to finish.")
         }
         let linking = planLinks(method)
-        guard lacksSpaceOnAllReplicas, linking == nil else { return linking }
+        guard lacksSpaceOnAllReplicas else { return linking }
+        let shortage =
+            "no replica has enough disk space for both the old and the new data directory, so the upgraded primary would have no replica"
+        if linking != nil {
+            // A refusal would rule out the large clusters that gain the most from linking. A failed link loses no data.
+            clusterReport.addFinding(
+                .notice, "\(shortage) if linking fails on all of them",
+                hint: "Free up disk space on one replica, or run \"patronictl reinit\" for one replica in that case.")
+            return linking
+        }
         clusterReport.addFinding(
-            reinitializesManually ? .notice : .blocking,
-            "no replica has enough disk space for both the old and the new data directory, so the upgraded primary would have no replica",
+            reinitializesManually ? .notice : .blocking, shortage,
             hint: reinitializesManually
                 ? "After the upgrade, run \"patronictl reinit\" for one replica."
                 : "Free up disk space on one replica, or use --manual-reinit.")

@@ -110,8 +110,9 @@ struct UpgradeCommand: ControlCommand {
 
     /// Without an option, a retry keeps the method of the failed plan.
     private func replicaMethod(retrying last: MajorUpgrade?) -> ReplicaMethod {
-        if copiesReplicas { return .copy }
+        if copiesReplicas { return .copy(because: "base backups were requested") }
         if linksLastReplica || last?.linking?.linksLastReplica == true { return .linkLastReplica }
-        return last != nil && last?.linking == nil ? .copy : .link
+        return last != nil && last?.linking == nil
+            ? .copy(because: "the previous attempt did not link any replica") : .link
     }
 }

@@ -154,6 +154,8 @@ extension IntegrationTests {
                 // A sparse file makes the data larger than the free space.
                 let inflate = "truncate -s $(df --output=size -B1 . | tail -n 1) data/base/1/999999"
                 for member in [first, second] { try await UpgradeScenario.shell(on: member, inflate) }
+                let warning = try await scenario.upgrade("--check")
+                #expect(warning.succeeded && warning.output.contains("no replica has enough disk space"), "\(warning)")
                 let refusal = try await scenario.upgrade("--force --copy-replicas")
                 #expect(!refusal.succeeded && refusal.output.contains("--manual-reinit"), "\(refusal)")
                 #expect(try await scenario.upgrade("--force --copy-replicas --manual-reinit").succeeded)

@@ -71,6 +71,17 @@ extension IntegrationTests {
             }
         }
 
+        @Test func `a retry does not claim that base backups were requested`() async throws {
+            try await UpgradeScenario.with(members: 2) { scenario in
+                async let first = scenario.upgrade()
+                try await scenario.wait(for: .prepare)
+                #expect(try await scenario.cluster.members[1].control("upgrade --abort batman").succeeded)
+                #expect(try await !first.succeeded)
+                let output = try await upgrade(scenario, "--continue --force").output
+                #expect(output.contains("because the previous attempt did not link any replica"), "\(output)")
+            }
+        }
+
         @Test func `an option forces base backups`() async throws {
             try await UpgradeScenario.with { scenario in
                 let result = try await upgrade(scenario, "--force --copy-replicas")
