@@ -30,9 +30,9 @@ struct BundlePublisher: Sendable {
     }
 
     /// Returns the plan with its bundle. No server must run on the new cluster afterwards, until it is the primary.
-    func publish(after checkpoint: LSN, by deadline: Moment) async throws(JobFailure) -> ReplicaLinkPlan {
+    /// Throws only if the task is cancelled.
+    func publish(after checkpoint: LSN) async throws(JobFailure) -> ReplicaLinkPlan {
         var plan = plan
-        try await createSlots(by: deadline)
         do throws(JobFailure) {
             let (old, directory) = (try finalControl.get(), server.dataDirectory)
             let new = try await ControlFingerprint(of: directory, binaries: server.binaries, time: context.time)
@@ -48,22 +48,5 @@ struct BundlePublisher: Sendable {
             plan.problem = error.explanation
         }
         return plan
-    }
-
-    /// Re-creates the members' slots, because the new primary's first checkpoint could remove the WAL since the bundle.
-    /// Without its slot, a replica might still find that WAL.
-    private func createSlots(by deadline: Moment) async throws(JobFailure) {
-        let names = await offPool { [old = layout.dataDirectory.appending("pg_replslot")] in
-            plan.members.map(\.slotName).filter { FileReading.exists(old.appending($0)) }
-        }
-        if names.isEmpty { return }
-        let login = await server.login(as: context.facts.initdbSettings.superuser)
-        try await server.run(.privateSocketWithTrust, by: deadline) {
-            for name in names {
-                _ = try? await SQLConnection.queryOnce(
-                    login, "SELECT pg_catalog.pg_create_physical_replication_slot($1, true)", [name], by: deadline,
-                    time: context.time)
-            }
-        }
     }
 }

@@ -46,25 +46,22 @@ struct LogicalSlotMigration: Sendable {
         }
     }
 
-    /// Creates the slots on the stopped new cluster, and returns the operator's tasks for those that are lost.
-    func run(on server: IsolatedServer, as superuser: String, time: any TimeSource, by deadline: Moment)
-        async throws(JobFailure) -> [String]
-    {
-        var lost = lostSlots
-        if !consumedSlots.isEmpty {
-            var login = await server.login(as: superuser)
-            try await server.run(.privateSocketWithTrust, by: deadline) {
-                for slot in consumedSlots {
-                    login["dbname"] = slot.database
-                    do throws(SQLError) {
-                        try await SQLConnection.queryOnce(
-                            login, "SELECT pg_catalog.pg_create_logical_replication_slot($1, $2, false, $3)",
-                            [slot.name, slot.plugin, String(slot.isTwoPhase)], by: deadline, time: time)
-                    } catch { lost[slot.name] = "\(error)" }
-                }
-            }
+    /// Creates the slots on the running new cluster.
+    mutating func createSlots(using login: ConnectionString, time: any TimeSource, by deadline: Moment) async {
+        var login = login
+        for slot in consumedSlots {
+            login["dbname"] = slot.database
+            do throws(SQLError) {
+                try await SQLConnection.queryOnce(
+                    login, "SELECT pg_catalog.pg_create_logical_replication_slot($1, $2, false, $3)",
+                    [slot.name, slot.plugin, String(slot.isTwoPhase)], by: deadline, time: time)
+            } catch { lostSlots[slot.name] = "\(error)" }
         }
-        return lost.sorted { $0.key < $1.key }.map { name, reason in
+    }
+
+    /// The operator's tasks for the slots that are lost.
+    var advice: [String] {
+        lostSlots.sorted { $0.key < $1.key }.map { name, reason in
             Finding(
                 .notice, "could not migrate logical slot \"\(name)\": \(reason)",
                 hint: "Create the slot again, and then resynchronize its consumer."

@@ -117,7 +117,7 @@ struct PreparedPgUpgrade: Sendable {
         ).server
         let last = try await controlData(of: old, by: deadline)
         let publisher = await BundlePublisher(linking, old: old, new: newServer, in: layout, context)
-        let migration = await offPool { slots.map { LogicalSlotMigration($0, in: layout.dataDirectory, last) } }
+        var migration = await offPool { slots.map { LogicalSlotMigration($0, in: layout.dataDirectory, last) } }
         let output = try await PgUpgrade(old: old, new: newServer, superuser: facts.initdbSettings.superuser).run(
             by: deadline)
         // Copy the configuration files again, because ALTER SYSTEM might have changed them since the upgrade was
@@ -132,9 +132,8 @@ struct PreparedPgUpgrade: Sendable {
                 version: newServer.version, facts)
         }
         try await newServer.run(.privateSocketWithMemberAuthentication, by: deadline)
-        let slotTasks = try await migration?.run(
-            on: newServer, as: facts.initdbSettings.superuser, time: context.time, by: deadline)
-        let published = try await publisher?.publish(after: checkpoint, by: deadline)
+        try await createSlots(migrating: &migration, for: linking?.members ?? [], by: deadline)
+        let published = try await publisher?.publish(after: checkpoint)
         let database = try await runFileOperation { () throws(FileError) -> UpgradedClusterMarker in
             try saveReport(output)
             let walDirectory = try ExternalWALDirectory(layout).copyOldWALToWorkspace(
@@ -147,13 +146,34 @@ struct PreparedPgUpgrade: Sendable {
             try database.write(in: layout)
             return database
         }
-        let advice = (slotTasks ?? []) + PgUpgrade.advice(in: output).map { "pg_upgrade: \($0)" }
+        let advice = (migration?.advice ?? []) + PgUpgrade.advice(in: output).map { "pg_upgrade: \($0)" }
         return (
             database,
             PgUpgradeResult(
                 oldSystemIdentifier: last.systemIdentifier, newSystemIdentifier: current.systemIdentifier,
                 oldTimeline: oldTimeline, postUpgradeAdvice: advice, linking: published)
         )
+    }
+
+    /// Creates the logical slots, and the physical slots of the members that link their files, because the new primary's
+    /// first checkpoint could remove the WAL since the bundle. Throws only if the new server does not start or stop.
+    private func createSlots(
+        migrating migration: inout LogicalSlotMigration?, for members: [MemberName], by deadline: Moment
+    ) async throws(JobFailure) {
+        let names = await offPool { [old = layout.dataDirectory.appending("pg_replslot")] in
+            members.map(\.slotName).filter { FileReading.exists(old.appending($0)) }
+        }
+        if names.isEmpty, migration?.consumedSlots.isEmpty ?? true { return }
+        let login = await newServer.login(as: context.facts.initdbSettings.superuser)
+        try await newServer.run(.privateSocketWithTrust, by: deadline) {
+            await migration?.createSlots(using: login, time: context.time, by: deadline)
+            // Without its slot, a replica might still find that WAL.
+            for name in names {
+                _ = try? await SQLConnection.queryOnce(
+                    login, "SELECT pg_catalog.pg_create_physical_replication_slot($1, true)", [name], by: deadline,
+                    time: context.time)
+            }
+        }
     }
 
     private func controlData(of server: IsolatedServer, by deadline: Moment) async throws(JobFailure) -> ControlData {
