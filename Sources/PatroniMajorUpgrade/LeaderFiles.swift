@@ -10,10 +10,6 @@ import PatroniSupport
 /// It requires only the privileges of pg_rewind.
 struct LeaderFiles: Sendable {
     private static let timeout = Duration.seconds(120)
-    private static let query = """
-        SELECT pg_catalog.encode(pg_catalog.pg_read_binary_file($1, $2::bigint, $3::bigint, true), 'hex') AS bytes,
-               pg_catalog.current_setting('data_checksums') AS checksums
-        """
 
     let hasChecksums: Bool
     private let session: SQLConnection
@@ -27,8 +23,9 @@ struct LeaderFiles: Sendable {
             do throws(SQLError) {
                 let login = ConnectionString(to: leader, as: user, database: server.settings.database)
                 let session = try await SQLConnection.open(login, by: deadline, time: time)
-                let row = try await session.query(Self.query, ["PG_VERSION", "0", "1"], by: deadline).first
-                (self.session, self.time, hasChecksums) = (session, time, row?["checksums"] == "on")
+                _ = try await session.readFile("PG_VERSION", from: 0, count: 1, by: deadline)
+                let checksums = try await session.query("SHOW data_checksums", by: deadline).first?[0]
+                (self.session, self.time, hasChecksums) = (session, time, checksums == "on")
                 return
             } catch { failures.append("\(error)") }
         }
@@ -42,12 +39,11 @@ struct LeaderFiles: Sendable {
 
     /// The result is shorter than `count` at the end of the file.
     func read(_ path: String, from offset: Int, count: Int) async throws(JobFailure) -> [UInt8] {
-        let row: SQLRow?
+        let bytes: [UInt8]?
         do throws(SQLError) {
-            let parameters = [path, String(offset), String(count)]
-            row = try await session.query(Self.query, parameters, by: time.now + Self.timeout).first
+            bytes = try await session.readFile(path, from: offset, count: count, by: time.now + Self.timeout)
         } catch { throw JobFailure("could not read \"\(path)\" on the leader: \(error)") }
-        guard let bytes = row?.hexDecodedBytes("bytes") else { throw JobFailure("the leader has no file \"\(path)\"") }
+        guard let bytes else { throw JobFailure("the leader has no file \"\(path)\"") }
         return bytes
     }
 

@@ -55,9 +55,6 @@ struct WALComparator {
     private static let segmentSizeQuery = """
         SELECT pg_catalog.pg_size_bytes(pg_catalog.current_setting('wal_segment_size')) AS size
         """
-    private static let readFileQuery = """
-        SELECT pg_catalog.encode(pg_catalog.pg_read_binary_file($1, $2::bigint, $3::bigint, true), 'hex') AS bytes
-        """
 
     /// Compares samples of the WAL in `part` on the local server and the leader. A segment is also looked up under the
     /// IDs of each server's later timelines, because a new timeline starts with a copy of its parent's last segment.
@@ -107,13 +104,11 @@ struct WALComparator {
     ) async throws(SQLError) -> [UInt8]? {
         for timeline in timelines {
             let path = "pg_wal/" + range.segmentFileName(on: timeline, segmentSize: segment)
-            func read(from offset: Int, count: Int) async throws(SQLError) -> [UInt8]? {
-                try await leader.query(Self.readFileQuery, [path, "\(offset)", "\(count)"], by: deadline).first?
-                    .hexDecodedBytes("bytes")
-            }
-            let address = try await read(from: WALRange.addressField.offset, count: WALRange.addressField.count)
+            let field = WALRange.addressField
+            let address = try await leader.readFile(path, from: field.offset, count: field.count, by: deadline)
             guard range.isInFile(withAddress: address, segmentSize: segment) else { continue }
-            let found = try await read(from: range.offsetInSegment(segmentSize: segment), count: range.count)
+            let found = try await leader.readFile(
+                path, from: range.offsetInSegment(segmentSize: segment), count: range.count, by: deadline)
             if found?.count == range.count { return found }
         }
         return nil
