@@ -120,6 +120,17 @@ import Testing
         await alpha.store.close()
     }
 
+    @Test func `the record of an exit without a promise is deleted before the REST API starts`() async throws {
+        let rig = try await Rig()
+        let (alpha, directory) = (try await rig.member("alpha"), FilePath(rig.data("alpha")))
+        try AtomicFile.write(directory.appending("postmaster.opts"), "")
+        await SystemHost(time: rig.time).recordExitWithoutPromise(of: "alpha", in: directory)
+        try #require(FileReading.exists(directory.appending("patroni.unpromised")))
+        #expect(try await alpha.agent.connectAndVerifyName())
+        #expect(!FileReading.exists(directory.appending("patroni.unpromised")))
+        await alpha.store.close()
+    }
+
     @Test func `the note is for this member and this run of the machine`() throws {
         let note = PersistedLease(
             member: "a", until: Moment(nanoseconds: 5), failsafePeers: ["b": "http://b:8008/patroni"])

@@ -71,7 +71,7 @@ final class Startup {
     private var now: Moment { time.now }
 
     /// Verifies that no other agent is running under this member's name (HA-369, DCS-058, DCS-059). Returns false if a
-    /// shutdown has been requested.
+    /// shutdown has been requested. The REST API must start after this step.
     ///
     /// The agent starts even if the DCS is unreachable, because read-only clients, health checks and a primary in
     /// failsafe mode depend on this member.
@@ -100,7 +100,9 @@ final class Startup {
             if let savedLease { inheritLease(savedLease) }
         }
         if let roleConflict { throw StartFailure(roleConflict) }
-        return !requests.isShuttingDown
+        if requests.isShuttingDown { return false }
+        await failsafe.loadRecordOfExit()
+        return true
     }
 
     /// Repeats a denied request for a few seconds, because a Kubernetes API server that is starting denies every request
@@ -120,7 +122,6 @@ final class Startup {
     /// Loads the state that previous agent processes have left on disk.
     func restoreState(isolation: isolated any Actor = #isolation) async throws(StartFailure) {
         flightRecord.record(.agentStarted(version: PatroniVersion.text))
-        await failsafe.loadRecordOfExit()
         await restorer.recoverAfterAgentExit()
         try await loadFailoverState()
         await upgrader.recoverAfterAgentExit()

@@ -83,7 +83,7 @@ final class FailsafeMembership {
         map = FailsafeMap(confirmedMembers: members.merging([me: config.local.restAPI.apiURL]) { $1 })
     }
 
-    /// Call this method first when the agent starts, because it deletes a record that a new promise makes wrong.
+    /// Call this method before the REST API starts, because it deletes a record that a new promise makes wrong.
     func loadRecordOfExit(isolation: isolated any Actor = #isolation) async {
         if await host.takeRecordOfExitWithoutPromise(of: me, in: config.local.postgres.dataDirectory) {
             agentStartedAt = nil
