@@ -18,6 +18,15 @@ import Testing
         return try DetachedProcess.start(executable, Array(words.dropFirst()), environment: ["A": "b"])
     }
 
+    /// Only a privileged process can fail this test. Any other logs an error if a thread tries to raise its priority.
+    @Test func `all threads keep the priority with which the process was started`() async throws {
+        await time.sleep(until: time.now + .milliseconds(10))
+        let threads = try FileReading.entryNames(in: "/proc/self/task").compactMap { id_t($0) }
+        // The result is -1 if the thread has exited.
+        let priorities = Set(threads.map { getpriority(__priority_which_t(PRIO_PROCESS.rawValue), $0) })
+        #expect(priorities.subtracting([-1]).count == 1, "\(priorities)")
+    }
+
     /// Waits for a file that a program writes.
     func text(of path: String, until wanted: (String) -> Bool) async throws -> String {
         try await eventually("the content of \(path)", within: .seconds(100), every: .milliseconds(10)) {
