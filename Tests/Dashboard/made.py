@@ -42,7 +42,8 @@ def told(members, says, todo, *items, level='good', waits=False, troubles=(), pa
             judged[leader]['level'] = 'bad'
     return {
         'at': iso(NOW), 'member': names[-1], 'cluster': {'members': members, 'scope': 'batman', **({'pause': True} if pause else {})},
-        'patroni': {'dcs_last_seen': int(NOW), 'patroni': {'version': '4.1.5', 'scope': 'batman', 'name': names[-1]}, **dict(patroni)},
+        'patroni': {'dcs_last_seen': int(NOW), 'patroni': {'version': '4.1.6', 'scope': 'batman', 'name': names[-1]},
+                    'program': {'name': 'patroni-swift', 'version': '1.1.0'}, **dict(patroni)},
         'why': {'nobody_leads': None}, 'history': [[3, 83886416, 'no recovery target specified', iso(NOW - 1900), leader or before]],
         'headline': {'level': level, 'says': says, 'todo': todo, 'items': list(items), 'waits_for_lease': waits}, 'judged': judged,
         'changes': [], 'lease': {'until': iso(NOW + 24), 'ttl': 30} if leader else None,
@@ -76,6 +77,10 @@ RESTARTED = {
                 {'member': 'beta', 'began': iso(NOW - 309), 'ended': iso(NOW - 290), 'before': {'role': 'leader'},
                  'after': {'role': 'follower', 'leader': 'alpha'},
                  'steps': [{'at': iso(NOW - 309), 'text': 'PostgreSQL is not responding'}]}]}
+# A restore was undone on timeline 3, and the promotion after the failure of beta has skipped timelines 4 and 5.
+SKIPPED = [[1, 18874528, 'no recovery target specified', iso(NOW - 900), 'beta'], [3, 27263136, 'no recovery target specified', iso(NOW - 300), 'alpha'],
+           [5, 27263136, 'timeline IDs up to 5 were skipped', iso(NOW - 300), 'alpha']]
+TIMELINES = {'three': ['4  alpha'], 'skipped': ['6  alpha', '3  beta']}
 LEADER_STRIPS = {'restarted': ['beta', 'no leader', 'alpha', 'unknown', 'alpha']}
 
 # Name: the reported data, and expected parts of the page. docs/dev/status-messages.md has the texts, and this tests the look.
@@ -105,6 +110,7 @@ MADE = {
     'gone': (told(three()[:2], WORKS, 'gamma has been missing from the DCS for 5 min. Failover candidate: beta.', level='warning', troubles={'gamma': 'missing for 5 min'}),
              ['gamma has been missing']),
     'restarted': (told(three(), WORKS, 'No action needed.', **RESTARTED), [WORKS]),
+    'skipped': (told(three(), WORKS, 'No action needed.', history=SKIPPED), [WORKS]),
     'not-understood': (told(three(guards=5), WORKS, 'No action needed.'), ['The dashboard could not display the cluster status.', 'patronictl list']),
     'circle': (told([member('alpha', 'leader'), member('beta', tags={'replicatefrom': 'gamma'}), member('gamma', tags={'replicatefrom': 'beta'})],
                     WORKS, 'No action needed.'), [WORKS]),

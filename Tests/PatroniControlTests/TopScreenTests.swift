@@ -78,6 +78,16 @@ enum TopExample {
 @Suite struct TopScreenTests {
     private let facts = TopExample.facts()
 
+    @Test func `a promotion that has skipped timeline IDs is listed once, with its own timeline`() {
+        let history = """
+            [[1,50,"","2026-11-20T10:00:00+00:00","pg2"],[3,70,"","2026-11-20T11:00:00+00:00","pg1"],
+             [5,70,"timeline IDs up to 5 were skipped","2026-11-20T11:00:00+00:00","pg1"]]
+            """
+        #expect(
+            ClusterEvent.all(in: TopExample.facts(leader: "pg1", ["history": history])).map(\.text)
+                == ["pg1 became the leader on timeline 6", "pg2 became the leader on timeline 3"])
+    }
+
     @Test func `a healthy cluster`() {
         let clock = LocalTime.timeOfDay(TopExample.noon)
         let change = LocalTime.timestamp(WallTime(secondsSince1970: 1_795_168_800)).prefix(16)

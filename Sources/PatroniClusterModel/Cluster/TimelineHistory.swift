@@ -36,6 +36,16 @@ package struct TimelineHistory: Sendable, Hashable, Codable {
     /// The timeline the cluster is on now (DCS-041).
     package var current: Timeline { rows.last.map(\.timeline.next) ?? Timeline(1) }
 
+    /// Each row that records a promotion, with the timeline that the promotion began. That is not always the next ID.
+    package var promotions: [(row: Row, timeline: Timeline)] {
+        let recorded = rows.indices.filter { index in
+            // A placeholder for skipped IDs repeats the LSN and the time of the row before it.
+            index == 0 || rows[index].switchpoint != rows[index - 1].switchpoint
+                || rows[index].time != rows[index - 1].time
+        }.map { rows[$0] }
+        return zip(recorded, recorded.dropFirst().map(\.timeline) + [current]).map { ($0, $1) }
+    }
+
     /// The history as a recovery follows it. If a recovery stops before it reaches its target timeline, PostgreSQL still
     /// lists that timeline as the parent. The later row then takes precedence over the rows with a higher switchpoint.
     package var withoutUnreachedTimelines: TimelineHistory {

@@ -60,7 +60,9 @@ package struct ClusterRestore: ReplacementPlan, Codable {
         /// Whether the restored data branched off at this row of the `history` key. The key can have a row for skipped
         /// timeline IDs at the same LSN.
         package func branches(at row: TimelineHistory.Row, in history: [TimelineHistory.Row]) -> Bool {
-            history.contains { $0.timeline.next == timeline && $0.switchpoint == row.switchpoint }
+            TimelineHistory(rows: history).promotions.contains {
+                $0.timeline == timeline && $0.row.switchpoint == row.switchpoint
+            }
         }
     }
 

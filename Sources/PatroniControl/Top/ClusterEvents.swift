@@ -32,15 +32,15 @@ struct ClusterEvent: Hashable {
         for restore in restores {
             events.insert(ClusterEvent(at: restore.time, text: "the cluster was restored to \(restore.request)"))
         }
-        for row in history.suffix(20) where !restores.contains(where: { $0.branches(at: row, in: history) }) {
+        for (row, timeline) in TimelineHistory(rows: history).promotions.suffix(20)
+        where !restores.contains(where: { $0.branches(at: row, in: history) }) {
             guard let leader = row.newLeader, let at = row.time.flatMap(WallTime.init(text:)) else { continue }
             let isAlreadyListed = takeovers.contains { story in
-                guard let timeline = story.timeline else { return abs((at - story.ended).wholeSeconds) < 120 }
-                return timeline == row.timeline.next
+                story.timeline.map { $0 == timeline } ?? (abs((at - story.ended).wholeSeconds) < 120)
             }
             if !isAlreadyListed {
                 events.insert(
-                    ClusterEvent(at: at, text: "\(leader) became the leader on timeline \(row.timeline.next)"))
+                    ClusterEvent(at: at, text: "\(leader) became the leader on timeline \(timeline)"))
             }
         }
         return events.sorted { ($0.at, $0.text) > ($1.at, $1.text) }

@@ -168,6 +168,14 @@ extension Observation {
         #expect(ClusterRestore(request, of: .ours, at: .noon, after: nil).timelinesAtTarget == TimelineBounds())
     }
 
+    @Test func `a restore that has skipped timeline IDs is recognized after a failover too`() throws {
+        let restore = try #require(ClusterRestore.committed(.done).switches.last)
+        for later in [#"[2,50,"skipped"]"#, #"[3,70,"failover"]"#] {
+            let rows = try #require(TimelineHistory(stored: #"[[1,50,"restore"],\#(later)]"#)).rows
+            #expect(rows.map { restore.branches(at: $0, in: rows) } == rows.map { $0.switchpoint == LSN(50) })
+        }
+    }
+
     @Test func `the stored plan survives a round trip, and invalid text is ignored`() {
         let plan = ClusterRestore.committed(.replicas)
         #expect(ClusterRestore(stored: plan.storedText) == plan)
