@@ -235,12 +235,16 @@ extension Assessment {
         // A leader that runs Python Patroni has no write probe, so the only evidence is its own report that the primary
         // is running.
         if leaderWriteReport == nil { return "\(leader.name) reports that it is the primary (writes not verified)." }
-        let rejectsClients = health(of: leader.name)?.problems.contains {
-            $0.code == .clientsRejected && $0.subject != ClusterProblem.replicationLoginSubject
-        }
-        return rejectsClients == true
+        return leaderRejectsClients
             ? "Some clients are rejected, but the agent can write. Leader: \(leader.name)."
             : "Writes OK. Leader: \(leader.name)."
+    }
+
+    private var leaderRejectsClients: Bool {
+        guard let leader, !settings.isStandbyCluster, leaderWriteReport != nil else { return false }
+        return health(of: leader.name)?.problems.contains {
+            $0.code == .clientsRejected && $0.subject != ClusterProblem.replicationLoginSubject
+        } == true
     }
 
     var leaderWithoutDCSHeadline: Headline? {
@@ -271,7 +275,7 @@ extension Assessment {
         }
         let replicas = replicaProblems
         guard first == replicas.first else {
-            let level: Headline.Level = first.severity == .info ? .good : .warning
+            let level: Headline.Level = first.severity == .info && !leaderRejectsClients ? .good : .warning
             return Headline(level, healthySummary, first.text, details: delayedReplicaNotes).presenting([first])
         }
         let missingCandidate = problems.first { $0.code == .noFailoverCandidate }

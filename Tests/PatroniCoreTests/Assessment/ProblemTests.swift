@@ -61,6 +61,14 @@ import Testing
         #expect(codes(facts) == [.memberWithoutDCS])
     }
 
+    @Test func `a headline about rejected clients is a warning`() {
+        var facts = Scene.healthy
+        facts.why(
+            "pg1", "problems", [["code": "clients-rejected", "evidence": "A login has failed.", "member": "pg1"]])
+        let headline = Assessment(facts).headline
+        #expect(headline.message.hasPrefix("Some clients are rejected") && headline.level == .warning)
+    }
+
     @Test func `the manual lists the catalogue`() {
         let path = "\(#filePath)".components(before: "/Tests/") + "/docs/problems.md"
         let page = HeadlineTests.read(path)
