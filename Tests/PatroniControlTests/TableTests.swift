@@ -234,9 +234,15 @@ enum Example {
         #expect(MemberTable(view: Example.quorum, layout: .list(.yaml)).text() == text)
     }
 
-    @Test func `members that replicate in a circle don't hang the tree`() {
-        let circle = view(
-            "x", ["members/a": #"{"tags":{"replicatefrom":"b"}}"#, "members/b": #"{"tags":{"replicatefrom":"a"}}"#])
-        #expect(MemberTable(view: circle, layout: .topology).text().contains("Member"))
+    @Test func `a replica without a usable upstream is listed under the leader`() {
+        let upstreams = [
+            "a": "b", "b": "a", "c": "a", "d": "d", "e": "missing", "f": "m", "g": "e", "h": "c", "m": "a",
+        ]
+        var keys = ["leader": "m"]
+        for (name, upstream) in upstreams { keys["members/\(name)"] = #"{"tags":{"replicatefrom":"\#(upstream)"}}"# }
+        let cluster = view("x", keys).cluster
+        #expect(
+            ReplicationTree.indentedRows(ClusterOverview(cluster: cluster, settings: cluster.settings).rows).map(\.0)
+                == ["m", "+ a", "  + c", "    + h", "+ b", "+ d", "+ e", "  + g", "+ f"])
     }
 }

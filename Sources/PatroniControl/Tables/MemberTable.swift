@@ -201,28 +201,23 @@ extension ClusterOverview.Role {
 
 /// Arranges the members as a replication tree (CTL-092).
 enum ReplicationTree {
-    /// Returns the leader first and each replica below its upstream, with names indented to draw the tree. Members in a
-    /// replication cycle are omitted.
+    /// Returns the leader first and each replica below its upstream, with names indented to draw the tree.
     static func indentedRows(_ rows: [ClusterOverview.Row]) -> [(String, ClusterOverview.Row)] {
-        let leader = rows.first { $0.isLeader }
         let replicas = rows.filter { !$0.isLeader }
-        let names = Set(replicas.map(\.name.text))
-        var children: [String: [ClusterOverview.Row]] = [:]
-        for row in replicas {
-            let desired = row.tags["replicatefrom"]?.string ?? ""
-            let parent = names.contains(desired) && desired != row.name.text ? desired : leader?.name.text ?? ""
-            children[parent, default: []].append(row)
+        let upstreams = replicas.map { row in replicas.firstIndex { $0.name.text == row.tags["replicatefrom"]?.string }
         }
-        var result: [(String, ClusterOverview.Row)] = []
-        func add(below parent: String, level: Int) {
-            for row in children[parent] ?? [] {
-                result.append((String(repeating: "  ", count: level) + "+ " + row.name.text, row))
-                add(below: row.name.text, level: level + 1)
-            }
+        // A path lists the replicas from the leader down to one replica. Sorting the paths puts each subtree together.
+        let paths = replicas.indices.map { index in
+            Array(sequence(first: index) { isInCycle($0, upstreams) ? nil : upstreams[$0] }.reversed())
         }
-        if let leader { result.append((leader.name.text, leader)) }
-        add(below: leader?.name.text ?? "", level: 0)
-        return result
+        let sorted = zip(paths, replicas).sorted { $0.0.lexicographicallyPrecedes($1.0) }
+        return rows.filter(\.isLeader).map { ($0.name.text, $0) }
+            + sorted.map { path, row in (String(repeating: "  ", count: path.count - 1) + "+ \(row.name.text)", row) }
+    }
+
+    /// Whether the tags lead back to the replica itself. It is then listed directly below the leader.
+    private static func isInCycle(_ index: Int, _ upstreams: [Int?]) -> Bool {
+        sequence(first: index) { upstreams[$0] }.dropFirst().prefix(upstreams.count).contains(index)
     }
 }
 

@@ -30,26 +30,22 @@ struct EndpointSubsets: Sendable {
 
     /// Returns the subsets to write, or nil if `current` already routes clients to this pod only.
     func replacementIfOutdated(_ current: JSON?) -> JSON? {
-        let stored = current?.array ?? []
         let portList = ports.map { port in
             Self.object(["port": .int(Int64(port.port)), "name": JSON(port.name), "protocol": JSON(port.protocolName)])
         }
-        let desired: JSON = ["addresses": [address(replacing: stored)], "ports": .array(portList)]
-        return stored.map(Route.init) == [Route(desired)] ? nil : .array([desired])
+        let desired: JSON = ["addresses": [address], "ports": .array(portList)]
+        return current?.array?.map(Route.init) == [Route(desired)] ? nil : .array([desired])
     }
 
-    private func address(replacing stored: [JSON]) -> JSON {
+    private var address: JSON {
         guard let pod else { return ["ip": .string(ip)] }
-        // A stored reference to this pod is kept, because Kubernetes does not require its latest resource version.
-        let kept = stored.flatMap { $0["addresses"]?.array ?? [] }
-            .first { $0["ip"]?.string == ip && $0["targetRef"]?["name"]?.string == podName }
         let reference: JSON = [
             "kind": "Pod", "uid": JSON(pod.uid), "namespace": .string(namespace), "name": .string(podName),
             "resourceVersion": .string(pod.version.text),
         ]
         return Self.object([
             "ip": .string(ip), "hostname": JSON(pod.hostname), "nodeName": JSON(pod.nodeName),
-            "targetRef": kept?["targetRef"] ?? reference,
+            "targetRef": reference,
         ])
     }
 
