@@ -2,12 +2,14 @@
 
 import PatroniClusterModel
 import PatroniHA
+import PatroniPlatform
 import PatroniSupport
 import PatroniWAL
 import SystemPackage
 import TestSupport
 import Testing
 
+@testable import PatroniAgent
 @testable import PatroniConfiguration
 @testable import PatroniMajorUpgrade
 @testable import PatroniPostgres
@@ -35,6 +37,15 @@ import Testing
         }
         try expectRoundTrips(of: ClusterRestore.self, through: [.prepare, .stop, .activate, .rebuild, .done])
         try expectRoundTrips(of: MajorUpgrade.self, through: [.prepare, .stop, .convert, .activate, .rebuild, .done])
+    }
+
+    @Test func `the record of an exit without a failsafe promise`() async throws {
+        let (text, host) = (try Fixture("dfb54323/patroni.unpromised").text(), SystemHost(time: SystemClock()))
+        try directory.write("", to: "data/postmaster.opts")
+        try directory.write(text, to: "data/patroni.unpromised")
+        #expect(await host.takeRecordOfExitWithoutPromise(of: "b", in: FilePath(dataDirectory)))
+        await host.recordExitWithoutPromise(of: "b", in: FilePath(dataDirectory))
+        #expect(try FileReading.text(FilePath(dataDirectory + "/patroni.unpromised")) == text)
     }
 
     @Test func `the seal file`() throws {
