@@ -285,6 +285,21 @@ import Testing
         #expect(history.rows == [row(2, "later", "beta"), row(3, now, "gamma")])
     }
 
+    @Test func `a reinitialization is refused if its source fails after the first check`() async throws {
+        let rig = try await Rig()
+        let (alpha, beta) = (try await rig.member("alpha"), try await rig.member("beta"))
+        await alpha.server.place(.primary, control: .inProduction)
+        try await rig.running(alpha, beta) {
+            try await rig.settled(alpha, beta)
+            let request = ReinitRequest(isForced: false)
+            #expect(await beta.agent.reasonToKeepData(request) == nil)
+            await beta.server.trouble { $0.reachesOtherServers = false }
+            #expect(
+                await beta.agent.reinitialize(request)
+                    == ReinitRefusal("not removing the data directory: source member \"alpha\" is not responding"))
+        }
+    }
+
     @Test func `operators' requests are carried out or refused`() async throws {
         let rig = try await Rig()
         let (alpha, beta) = (try await rig.member("alpha"), try await rig.member("beta"))

@@ -74,10 +74,11 @@ final class DataProvisioner {
         await upgradeFiles.switchBinariesForNewData()
     }
 
-    func reinitialize(from source: CloneSource, using method: CloneMethod, isolation: isolated any Actor = #isolation)
-        async throws(JobFailure)
-    {
-        try await discardData(beforeCloningFrom: source, using: method)
+    func reinitialize(
+        from source: CloneSource, using method: CloneMethod, for reinit: PendingReinit?,
+        isolation: isolated any Actor = #isolation
+    ) async throws(JobFailure) {
+        try await discardData(beforeCloningFrom: source, using: method, for: reinit)
         try await clone(from: source, using: method)
     }
 
@@ -111,12 +112,14 @@ final class DataProvisioner {
 
     /// Stops PostgreSQL and invalidates the data directory, after verifying that the clone source is available. A server
     /// that does not stop in time is killed (HA-412).
-    private func discardData(beforeCloningFrom source: CloneSource, using method: CloneMethod) async throws(JobFailure)
-    {
+    private func discardData(
+        beforeCloningFrom source: CloneSource, using method: CloneMethod, for reinit: PendingReinit?
+    ) async throws(JobFailure) {
         _ = try await upgradeFiles.findUpgradedBinaries()
         await publisher.beginSyncStandbyOptOut()
         defer { publisher.endSyncStandbyOptOut() }
         if let reason = await reasonToKeepData(cloningFrom: source, using: method) { throw JobFailure(reason) }
+        reinit?.accept()
         try await stopReplica()
         let leader =
             source == .remote

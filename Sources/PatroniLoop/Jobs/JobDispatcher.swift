@@ -35,13 +35,13 @@ final class JobDispatcher {
         self.restores = restores
     }
 
-    /// Starts a job. Returns its future outcome, or nil if another job is current. `requestedMethod` is set if an operator has
-    /// requested a reinitialization.
+    /// Starts a job. Returns its future outcome, or nil if another job is current. `reinit` is set if an operator has
+    /// requested the job, which then responds to the request.
     @discardableResult
-    func start(_ job: Job, requestedMethod: CloneMethod? = nil, isolation: isolated any Actor = #isolation)
+    func start(_ job: Job, for reinit: PendingReinit? = nil, isolation: isolated any Actor = #isolation)
         -> PendingValue<JobOutcome>?
     {
-        jobRunner.start(job) { await self.execute(job, requestedMethod: requestedMethod, isolation: isolation) }
+        jobRunner.start(job) { await self.execute(job, for: reinit, isolation: isolation) }
     }
 
     /// Returns why a reinitialization must not begin, or nil.
@@ -57,7 +57,7 @@ final class JobDispatcher {
         return await provisioner.reasonToKeepData(cloningFrom: source, using: isStaged ? nil : method)
     }
 
-    private func execute(_ job: Job, requestedMethod: CloneMethod?, isolation: isolated any Actor = #isolation) async
+    private func execute(_ job: Job, for reinit: PendingReinit?, isolation: isolated any Actor = #isolation) async
         -> JobOutcome
     {
         do throws(JobFailure) {
@@ -74,14 +74,15 @@ final class JobDispatcher {
             case .clone(let source): try await provisioner.clone(from: source)
             case .reinitialize where upgrades.activator.hasReplacedData,
                 .reinitializeFromLeader where upgrades.activator.hasReplacedData:
-                try await upgrades.activator.rebuildReplica(allowsDeletion: requestedMethod != nil)
+                try await upgrades.activator.rebuildReplica(for: reinit)
             case .reinitialize where restores.activator.hasReplacedData,
                 .reinitializeFromLeader where restores.activator.hasReplacedData:
-                try await restores.activator.rebuildReplica(allowsDeletion: requestedMethod != nil)
+                try await restores.activator.rebuildReplica(for: reinit)
             case .reinitialize(let source):
-                try await provisioner.reinitialize(from: source, using: requestedMethod ?? .automatic)
+                try await provisioner.reinitialize(
+                    from: source, using: reinit?.request.method ?? .automatic, for: reinit)
             case .reinitializeFromLeader(let leader):
-                try await provisioner.reinitialize(from: .leader(leader), using: .baseBackup)
+                try await provisioner.reinitialize(from: .leader(leader), using: .baseBackup, for: reinit)
             case .checkDivergence(let source): return .divergenceChecked(try await divergence.check(against: source))
             case .rewind(let source):
                 let outcome = try await divergence.rewind(from: source)
@@ -94,6 +95,7 @@ final class JobDispatcher {
             if job == .reinitialize(from: .remote) { await publisher.discardHistoryOfReplacedData() }
             return .succeeded
         } catch {
+            reinit?.refuse(ReinitRefusal(error.explanation))
             return .failed(error.explanation)
         }
     }

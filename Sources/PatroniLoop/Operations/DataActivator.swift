@@ -49,9 +49,12 @@ final class DataActivator<Plan: ReplacementPlan> {
     /// Replaces this replica's previous data with a base backup of the leader, unless it can link its files into an
     /// upgraded cluster. The previous data is kept until the backup is complete.
     ///
-    /// If there is no room for both, it is deleted only if `allowsDeletion` is true or it is redundant.
-    func rebuildReplica(allowsDeletion: Bool, isolation: isolated any Actor = #isolation) async throws(JobFailure) {
+    /// If there is no room for both, it is deleted only if it is redundant or an operator has requested the rebuild.
+    func rebuildReplica(for reinit: PendingReinit?, isolation: isolated any Actor = #isolation) async throws(JobFailure)
+    {
         var (state, plan, leader) = try await verifiedSource()
+        reinit?.accept()
+        let allowsDeletion = reinit != nil
         if !allowsDeletion, let upgrade = plan as? MajorUpgrade {
             if try await links.stageLinkedData(for: upgrade) { return try await activate() }
             // The attempt can take minutes, in which the cluster might have failed over.

@@ -66,7 +66,7 @@ final class RequestExecutor {
     }
 
     /// Returns why a reinitialization must not delete this member's data, or nil. The check runs before the job starts,
-    /// so that the operator receives the reason in the response. The job repeats the check.
+    /// so that a refused request does not cancel another job. The job repeats the check.
     func reasonToKeepData(_ request: ReinitRequest) async -> String? {
         var request = request
         switch jobs.current?.job {
@@ -82,7 +82,7 @@ final class RequestExecutor {
         observations.evaluate(.reinitialize(force: request.isForced, fromLeader: request.method == .baseBackup))
     }
 
-    /// Returns nil once the job has started, or the reason for the refusal.
+    /// Returns nil once the job has passed its checks, or the reason for the refusal.
     func reinitialize(_ request: ReinitRequest, isolation: isolated any Actor = #isolation) async -> ReinitRefusal? {
         await requests.submit(ifClosed: ReinitRefusal(RequestQueue.closedMessage)) {
             .reinitialize(request, $0)
@@ -108,7 +108,7 @@ final class RequestExecutor {
             switch request {
             case .restart(let restart, let caller): caller.resume(returning: startRestart(restart))
             case .reinitialize(let request, let caller):
-                caller.resume(returning: await startReinitialization(request))
+                await startReinitialization(PendingReinit(request, caller: caller))
             case .failoverDrill(let caller):
                 caller.resume(returning: requests.isClosed ? RequestQueue.closedMessage : await drill.start())
             }
@@ -139,7 +139,8 @@ final class RequestExecutor {
         -> RequestQueue.RestartResponse
     {
         if let shutdownRefusal { return .refused(shutdownRefusal) }
-        if postgres.status == .starting { return .refused("postgres is still starting") }
+        // A server that is shutting down has this status too.
+        if postgres.status == .starting, !jobs.isDemoting { return .refused("postgres is still starting") }
         switch observations.evaluate(.restart(request)) {
         case .refused(let refusal):
             if case .restartConditionNotMet(let condition) = refusal { log.info("\(condition.text)") }
@@ -152,22 +153,19 @@ final class RequestExecutor {
         }
     }
 
-    private func startReinitialization(_ request: ReinitRequest, isolation: isolated any Actor = #isolation) async
-        -> ReinitRefusal?
-    {
-        if let shutdownRefusal { return ReinitRefusal(shutdownRefusal) }
-        switch evaluate(request) {
+    private func startReinitialization(_ reinit: PendingReinit, isolation: isolated any Actor = #isolation) async {
+        if let shutdownRefusal { return reinit.refuse(ReinitRefusal(shutdownRefusal)) }
+        switch evaluate(reinit.request) {
         case .refused(.alreadyInProgress(let job)):
-            return ReinitRefusal(OperatorRequestRefusal.alreadyInProgress(job).text, isJobInProgress: true)
-        case .refused(let refusal): return ReinitRefusal(refusal.text)
+            reinit.refuse(ReinitRefusal(OperatorRequestRefusal.alreadyInProgress(job).text, isJobInProgress: true))
+        case .refused(let refusal): reinit.refuse(ReinitRefusal(refusal.text))
         case .startJob(let job, let jobToCancel):
             if jobToCancel != nil { await jobRunner.cancel() }
-            guard jobDispatcher.start(job, requestedMethod: request.method) != nil else {
-                return ReinitRefusal(Self.busyMessage)
+            guard jobDispatcher.start(job, for: reinit) != nil else {
+                return reinit.refuse(ReinitRefusal(Self.busyMessage))
             }
             flightRecord.record(.jobRequested(job))
             wakeUp.wake(.apiRequest)
-            return nil
         }
     }
 }
