@@ -125,30 +125,74 @@ import Testing
         }
     }
 
-    @Test func `a copy that lacks its WAL is reported, and copied again as soon as that helps`() async throws {
+    /// Installs a copy of the slot "feed" on a new replica, whose base backup began after three commits in three segments.
+    private func cloneAfterSlot(_ two: TestMember, from one: TestMember) async throws -> [String: LSN] {
+        try await one.bootstrap()
+        try await one.value("CREATE TABLE t (id int); CREATE PUBLICATION p FOR TABLE t")
+        let created = try await one.value("SELECT lsn FROM pg_create_logical_replication_slot('feed', 'pgoutput')")
+        for id in 1...3 {
+            try await one.value("INSERT INTO t VALUES (\(id))")
+            try await one.value("SELECT pg_switch_wal()")
+        }
+        try await two.clone(from: one)
+        try two.install(try await LogicalSlotStateFiles.read(["feed"], from: one.endpoint, two.server, by: soon()))
+        try await two.startFollowing(one)
+        return ["feed": try #require(LSN(created ?? ""))]
+    }
+
+    @Test func `a new replica fetches the WAL that its copy of a slot requires`() async throws {
         let one = try TestMember("one") { $0.agentControlledParameters["wal_level"] = "logical" }
         let two = try TestMember("two") { $0.agentControlledParameters["wal_level"] = "logical" }
         try await withMembers(one, two) {
-            try await one.bootstrap()
-            let created = try await one.value("SELECT lsn FROM pg_create_logical_replication_slot('feed', 'pgoutput')")
-            let positions = ["feed": try #require(LSN(created ?? ""))]
-            // A base backup begins in a new WAL segment.
-            try await two.clone(from: one)
-            let copy = try await LogicalSlotStateFiles.read(["feed"], from: one.endpoint, two.server, by: soon())
-            try two.install(copy)
-            try await two.startFollowing(one)
+            let positions = try await cloneAfterSlot(two, from: one)
             let database = try await two.database()
             let slots: JSONObject = ["feed": Self.logical("postgres")]
+            let first = await arrange(database, on: "two", leader: one, slots: slots, positions: positions)
+            #expect(first.slotProblems["feed"]?.description.contains("WAL") == true)
+            try await eventually("a usable slot") {
+                let observation = await arrange(database, on: "two", leader: one, slots: slots, positions: positions)
+                #expect(observation.logicalSlotsToCopy.isEmpty, "a new copy would restart the replica")
+                return observation.slotProblems.isEmpty
+            }
+            two.takeOwnership(of: (1...4).map { "pg_wal/00000001000000000000000\($0)" })
+            try await two.promote()
+            // The message type 73 is an INSERT.
+            let inserts = try await two.value(
+                """
+                SELECT count(*) FROM pg_logical_slot_peek_binary_changes(
+                 'feed', NULL, NULL, 'proto_version', '1', 'publication_names', 'p') WHERE get_byte(data, 0) = 73
+                """)
+            #expect(inserts == "3")
+            let archived = try await two.value(
+                """
+                SELECT bool_and(name || '.done' IN (SELECT name FROM pg_ls_archive_statusdir()))
+                FROM (SELECT name FROM pg_ls_waldir() WHERE name ~ '^00000001' ORDER BY 1 LIMIT 3) AS fetched
+                """)
+            #expect(archived == "t", "the former primary archives these segments")
+        }
+    }
 
-            let look = await arrange(database, on: "two", leader: one, slots: slots, positions: positions)
-            #expect(look.slotProblems["feed"]?.description.contains("WAL") == true)
-            #expect(look.logicalSlotsToCopy.isEmpty, "a new copy would lack the same WAL")
-            try await eventually("the slot to be due for a new copy") {
+    @Test func `a slot is copied again if the primary no longer has the WAL that the copy lacks`() async throws {
+        let one = try TestMember("one") {
+            $0.agentControlledParameters["wal_level"] = "logical"
+            $0.agentControlledParameters["wal_keep_size"] = "16MB"
+        }
+        let two = try TestMember("two") { $0.agentControlledParameters["wal_level"] = "logical" }
+        try await withMembers(one, two) {
+            let positions = try await cloneAfterSlot(two, from: one)
+            let required = try #require(
+                try await one.value("SELECT pg_walfile_name(restart_lsn) FROM pg_replication_slots WHERE plugin <> ''"))
+            try await eventually("the removal of the segment") {
                 try await one.value("CHECKPOINT")
                 try await one.value("SELECT pg_replication_slot_advance('feed', pg_current_wal_lsn())")
-                return await arrange(database, on: "two", leader: one, slots: slots, positions: positions)
-                    .logicalSlotsToCopy
-                    == ["feed"]
+                return try await one.value("SELECT count(*) FROM pg_ls_waldir() WHERE name = '\(required)'") == "0"
+            }
+            let database = try await two.database()
+            let slots: JSONObject = ["feed": Self.logical("postgres")]
+            try await eventually("the slot to be due for a new copy") {
+                let observation = await arrange(database, on: "two", leader: one, slots: slots, positions: positions)
+                #expect(observation.slotProblems["feed"]?.description.contains("WAL") == true)
+                return observation.logicalSlotsToCopy == ["feed"]
             }
         }
     }

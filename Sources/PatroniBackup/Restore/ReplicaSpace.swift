@@ -4,6 +4,7 @@ import PatroniClusterModel
 import PatroniMajorUpgrade
 import PatroniPlatform
 import PatroniPorts
+import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 

@@ -23,6 +23,7 @@ final class SlotManager {
     private let controller: PostmasterController
     private let verifier: LogicalSlotVerifier
     private let worker: LogicalSlotWorker
+    private let walFetcher: SlotWALFetcher
 
     /// The LSN of each slot at the last reconciliation.
     private(set) var slotLSNs: [String: LSN] = [:]
@@ -57,6 +58,7 @@ final class SlotManager {
         log = base.log
         self.controller = controller
         self.verifier = verifier
+        walFetcher = SlotWALFetcher(base)
         worker = LogicalSlotWorker(time: base.time) { [connections, time] database throws(SQLError) in
             try await connections.openSuperuserConnection(database: database, by: time.now + .seconds(30))
         }
@@ -99,7 +101,7 @@ final class SlotManager {
             }
             consumers = updated ?? consumers
             report(round)
-            let missing = (round.slotsToCopy + (await slotsRepairableByCopying(round, desired, by: deadline))).sorted()
+            let missing = (round.slotsToCopy + (await repairSlotsMissingWAL(round, desired, by: deadline))).sorted()
             // Start a new HA cycle immediately if a slot was created, because other members are waiting for it. Do the
             // same if the list of slots to copy has changed. Do not start a cycle for an advanced slot, because slots
             // advance constantly.
@@ -185,11 +187,11 @@ final class SlotManager {
         for case .drop(let slot, let reason) in round.performedActions {
             log.warning("dropped replication slot \"\(slot)\": \(reason.rawValue)")
         }
-        let stale =
-            """
-            requires WAL that is missing on this member; the slot will be copied again after it has advanced on the \
-            primary
-            """
+        let remedy =
+            walFetcher.failure == nil
+            ? "the agent is fetching it from the primary"
+            : "the slot will be copied again after it has advanced on the primary"
+        let stale = "requires WAL that is missing on this member; \(remedy)"
         var problems = consumers.problemsBySlotName
         for slot in round.slotsMissingWAL { problems[slot] = SlotProblem(stale) }
         let failures = round.failures + consumers.warnings + problems.map { "logical slot \"\($0.key)\" \($0.value)" }
@@ -204,16 +206,23 @@ final class SlotManager {
         problemsBySlotName.merge(problems) { $1 }
     }
 
-    /// Returns the logical slots that lack WAL on this replica but would work if copied from the leader again. Other
+    /// Fetches the missing WAL from the leader. If that fails, returns the slots that would work if copied again. Other
     /// slots are not copied, because copying requires a PostgreSQL restart.
-    private func slotsRepairableByCopying(
+    private func repairSlotsMissingWAL(
         _ round: SlotReconciliationResult, _ desired: SlotRequirements, by deadline: Moment
     )
         async -> [String]
     {
         guard !round.slotsMissingWAL.isEmpty, let leader = desired.cluster.leaderMember?.endpoint,
             let server = try? await instance.server()
-        else { return [] }
+        else {
+            walFetcher.cancel()
+            return []
+        }
+        if let missing = round.missingWAL {
+            walFetcher.fetch(missing, from: leader, for: server)
+            if walFetcher.failure == nil { return [] }
+        }
         do throws(SQLError) {
             return try await LogicalSlotStateFiles.usableSlots(
                 round.slotsMissingWAL, withWALFrom: round.oldestWAL ?? .zero, on: leader, server, by: deadline,

@@ -12,8 +12,7 @@ struct SlotReconciliationResult: Sendable, Hashable {
     var failures: [String] = []
     /// The reason why each desired slot is missing or unusable, keyed by slot name.
     var problemsBySlotName: [String: SlotProblem] = [:]
-    /// The names of the replica's logical slots whose required WAL is no longer in `pg_wal`. They can be repaired only
-    /// by copying them from the primary again.
+    /// The names of the replica's logical slots whose required WAL is not in `pg_wal`.
     var slotsMissingWAL: [String] = []
     /// The oldest LSN in `pg_wal` on a replica that has logical slots.
     var oldestWAL: LSN?
@@ -31,6 +30,13 @@ struct SlotReconciliationResult: Sendable, Hashable {
     var isPrimary = false
     /// See ``Member/slotsWithoutPosition``.
     var slotsWithoutPosition: [String] = []
+
+    /// The WAL that the replica's logical slots require, and that precedes its oldest segment.
+    var missingWAL: Range<LSN>? {
+        let first = existing.filter { slotsMissingWAL.contains($0.name) }.compactMap(\.restartLSN).min()
+        guard let first, let oldestWAL, first < oldestWAL else { return nil }
+        return first..<oldestWAL
+    }
 
     /// Whether the pass created a slot.
     var hasCreatedSlot: Bool {
@@ -224,10 +230,9 @@ enum SlotReconciler {
             FROM pg_catalog.pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$'
             """
         guard let row = try? await connection.query(sql, by: deadline).first,
-            let number = row[0].flatMap({ UInt64($0, radix: 16) }), let size = row[1].flatMap({ UInt64($0) })
+            let name = row[0], let size = row[1].flatMap({ UInt64($0) })
         else { return nil }
-        // The name contains the high 32 bits of the LSN and the segment number within that range.
-        return LSN((number & ~0xFFFF_FFFF) &+ (number & 0xFFFF_FFFF) &* size)
+        return LSN(startOfSegment: name, size: size)
     }
 
     private static func perform(
