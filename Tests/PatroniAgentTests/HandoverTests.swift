@@ -97,4 +97,20 @@ import Testing
             #expect(try await rig.leader == "alpha")
         }
     }
+
+    @Test func `a restart during the shutdown of a switchover is refused because of the switchover`() async throws {
+        let rig = try await Rig()
+        let (alpha, beta) = (try await rig.member("alpha"), try await rig.member("beta"))
+        await alpha.server.place(.primary, control: .inProduction)
+        try await rig.running(alpha, beta) {
+            try await rig.settled(alpha, beta)
+            await alpha.server.trouble { $0.fastStopHangs = true }
+            await rig.ask(FailoverRequest(leader: "alpha", candidate: "beta"))
+            try await rig.eventually("alpha stops") { await alpha.server.did.contains("stop fast") }
+            await alpha.server.trouble { $0.rejectsConnections = true }
+            try await rig.eventually("alpha has noticed") { alpha.status.current.server == .starting }
+            let outcome = await alpha.agent.restart(RestartRequest())
+            #expect(outcome == .notRestarted("switchover: demote already in progress"))
+        }
+    }
 }

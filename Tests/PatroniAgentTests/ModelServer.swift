@@ -43,6 +43,7 @@ struct Troubles: Sendable {
     var bootstrapHangs = false
     /// A fast stop doesn't end.
     var fastStopHangs = false
+    var rejectsConnections = false
     var checkpointHangs = false
     /// It is told, and not through when the time is up; nor does the server end by itself.
     var promotionHangs = false
@@ -163,6 +164,7 @@ actor ModelServer: AllServerCapabilities {
         get async {
             switch kind {
             case .stopped: return .stopped
+            case _ where troubles.rejectsConnections: return .starting
             case .primary:
                 return .running(
                     RunningServer(
