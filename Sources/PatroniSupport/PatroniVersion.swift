@@ -9,7 +9,7 @@ package enum PatroniVersion {
 /// The version of patroni-swift itself, such as `patroni-swift 1.0.0+20270101120000, commit 014787d`.
 package struct ProgramVersion: Sendable, Hashable, CustomStringConvertible {
     package static let name = "patroni-swift"
-    private static let release = "1.0.1"
+    private static let release = "1.1.0"
 
     /// The package version, which is the release followed by the build number from `scripts/build-id`.
     package let number: String

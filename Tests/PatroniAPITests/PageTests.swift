@@ -114,7 +114,7 @@ import Testing
         let text = page(.primary { $0.programVersion = ProgramVersion(build: "7.abc") })
         #expect(text.contains(#""patroni": {"version": "4.1.5", "scope": "batman", "name": "p0"}"#), "\(text)")
         #expect(
-            text.hasSuffix(#""program": {"name": "patroni-swift", "version": "1.0.1+7", "commit": "abc"}}"#), "\(text)")
+            text.hasSuffix(#""program": {"name": "patroni-swift", "version": "1.1.0+7", "commit": "abc"}}"#), "\(text)")
     }
 
     @Test func `another member reads from the page what it needs`() throws {

@@ -5,8 +5,8 @@ import Testing
 
 @Suite struct ProgramVersionTests {
     @Test(arguments: [
-        ("634.014787d", "patroni-swift 1.0.1+634, commit 014787d"), ("", "patroni-swift 1.0.1"),
-        (".", "patroni-swift 1.0.1"),
+        ("634.014787d", "patroni-swift 1.1.0+634, commit 014787d"), ("", "patroni-swift 1.1.0"),
+        (".", "patroni-swift 1.1.0"),
     ])
     func `the build says which commit it is, or nothing`(build: String, text: String) {
         let version = ProgramVersion(build: build)
