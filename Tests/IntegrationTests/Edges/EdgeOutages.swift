@@ -114,7 +114,7 @@ extension IntegrationTests {
                 try second.start()
                 try first.start()
 
-                try await Self.expectRefusal("maximum_lag_on_failover", by: first)
+                try await Self.expectRefusal("cloned or restored after /sync listed this member", by: first)
                 try await Self.waitForRows(2, on: second)
                 let result = try await second.control("failover --candidate \(second.name) --force")
                 #expect("\(result)".contains("not known to have all synchronous commits"))
