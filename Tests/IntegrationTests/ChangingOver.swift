@@ -20,8 +20,9 @@ extension IntegrationTests {
                 let second = try await cluster.waitForLeader()
                 #expect(try await older.holder(api, scope: scope) == second.name)
                 #expect(try await InKubernetes.Lock.lease.holder(api, scope: scope) == second.name)
-                try await cluster.expectRoute(to: second, .lease)
-                try await cluster.expectRoute(to: second, older)
+                // While the Endpoints are a lock, only they route clients.
+                try await cluster.expectRoute(to: second, older == .endpoints ? older : .lease)
+                #expect(try await api.all("endpointslices").isEmpty == (older == .endpoints))
                 try await second.killNode()
                 let heir = try await cluster.waitForLeader(otherThan: second, within: .seconds(50))
                 #expect(try await older.holder(api, scope: scope) == heir.name)
