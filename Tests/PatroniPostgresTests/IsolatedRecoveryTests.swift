@@ -303,4 +303,20 @@ import Testing
             #expect(source["max_connections"] == "40" && source["track_commit_timestamp"] == "off")
         }
     }
+
+    @Test func `the parameters of an earlier recovery are not reported as the source's`() async throws {
+        try await withServer { server in
+            let live = try await ArchivingServer(server)
+            try await live.backUp()
+            let original = try await live.recovery().run(try await live.plan(.latest)) { _ in }.sourceParameters
+            var recorded = try await live.recovery().server().parameters(recordedIn: live.recovery().directory)
+            #expect(recorded != original)
+            recorded["max_locks_per_transaction"] = "99"
+            try await live.stop()
+            _ = try await server.start(recorded.map { ($0.key, $0.value) })
+            try await live.sql("INSERT INTO t VALUES (1)")
+            let source = try await live.recovery().run(try await live.plan(.latest)) { _ in }.sourceParameters
+            #expect(source == original.merging(["max_locks_per_transaction": "99"]) { $1 })
+        }
+    }
 }

@@ -61,6 +61,7 @@ package struct Recovery: Sendable {
         try await copyLiveHistory(of: plan.timeline)
         if let minimumTimeline { try await skipTimelines(after: plan.timeline, before: minimumTimeline) }
         let server = server(await effectiveLibrarySettings())
+        let backupParameters = try await server.parameters(recordedIn: directory)
         progress("replaying the WAL")
         let reserve = await offPool { DiskReserve(for: [directory] + tablespaces.destinations(for: plan).values) }
         try await reserve.protect(from: "the recovery", time: time) { () throws(BackupError) in
@@ -82,8 +83,10 @@ package struct Recovery: Sendable {
             lastTransaction: preferred.lastTransaction ?? last.flatMap { WallTime(text: String($0)) },
             databases: try await server.query(
                 "SELECT datname::text FROM pg_catalog.pg_database WHERE datallowconn AND datconnlimit > -2 ORDER BY 1"),
-            invalidDatabases: invalid, sourceParameters: try await server.parameters(recordedIn: sourceControlDirectory)
-        )
+            invalidDatabases: invalid,
+            sourceParameters: RecoveryServer.sourceParameters(
+                atStopPoint: try await server.parameters(recordedIn: sourceControlDirectory), inBackup: backupParameters
+            ))
     }
 
     /// Returns a server for statements on the result of ``run(_:minimumTimeline:progress:)``.

@@ -190,6 +190,17 @@ package struct RecoveryServer: Sendable {
         return recorded
     }
 
+    /// Returns the source's values of ``recordedParameters``. A timeline that a restore has created begins with the WAL of
+    /// a recovery server, which has no workers and no WAL senders. At a stop point in that WAL, the values that such a
+    /// server overrides are taken from the backup.
+    static func sourceParameters(atStopPoint recorded: [String: String], inBackup backup: [String: String])
+        -> [String: String]
+    {
+        let overridden = isolatingSettings.filter { recorded[$0.key] != nil }
+        guard overridden.allSatisfy({ recorded[$0.key] == $0.value }) else { return recorded }
+        return recorded.merging(backup.filter { overridden[$0.key] != nil || $0.key == "max_connections" }) { $1 }
+    }
+
     /// The limits never exceed the source's values, because a replica that replays a higher value would stop.
     private func recordedSettings() async throws(BackupError) -> [String: String] {
         var recorded = try await parameters(recordedIn: dataDirectory)
