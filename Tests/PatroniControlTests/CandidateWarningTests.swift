@@ -8,22 +8,19 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
-import Synchronization
 import TestSupport
 import Testing
 
 @testable import PatroniControl
 
 @Suite(.fewAtATime) struct CandidateWarningTests {
-    /// The REST API of all members. Only the first response to `GET /why`, which is the leader's, lists a slot.
+    /// The REST API of all members. Only the leader, whose URL has a numeric address, lists a slot.
     private final class API: RequestHandler {
-        private let hasListedSlot = Mutex(false)
-
         func immediateResponse(to request: ServerRequest) -> ServerResponse? { nil }
 
         func respond(_ request: ServerRequest) async -> ServerResponse {
-            let isFirst = !hasListedSlot.withLock { exchange(&$0, with: true) }
-            return .text(200, isFirst ? #"{"failover_slots": ["cdc"]}"# : "{}")
+            let isLeader = request.headers.contains { $0.name.lowercased() == "host" && $0.value.hasPrefix("127.") }
+            return .text(200, isLeader && request.method == "GET" ? #"{"failover_slots": ["cdc"]}"# : "{}")
         }
     }
 

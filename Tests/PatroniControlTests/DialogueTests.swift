@@ -38,6 +38,7 @@ final class ClusterOnPaper: Sendable {
             (member.state, member.role) = (.running, name == "alpha" ? .primary : .replica)
             member.connectionURL = "postgres://127.0.0.1:1/postgres"
             member.apiURL = "http://127.0.0.1:\(apiPort)/patroni"
+            if apiPort != 1, name != "alpha" { member.apiURL = "http://localhost:\(apiPort)/patroni" }
             if apiPort != 1 { member.upgradeProtocolVersion = MajorUpgrade.protocolVersion }
             #expect(await store.publishMember(member.json, by: soon).isWritten)
         }

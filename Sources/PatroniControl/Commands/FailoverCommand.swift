@@ -113,16 +113,9 @@ extension ControlSession {
     fileprivate func switchoverWarnings(for request: FailoverRequest, in cluster: Cluster, _ settings: ClusterSettings)
         async -> [Finding]
     {
-        var fetched: [MemberName: JSON?] = [:]
-        for isLeader in [true, false] {
-            let members = cluster.members.filter {
-                ($0.name == cluster.leaderName) == isLeader && $0.upgradeProtocolVersion != nil
-            }
-            fetched.merge(
-                await members.queryAll { await self.fetchJSON(HandoverCheck.endpoint, from: $0, within: .seconds(2)) }
-            ) { $1 }
-        }
-        let pages = fetched.compactMapValues(\.self)
+        let pages = await cluster.members.filter { $0.upgradeProtocolVersion != nil }
+            .queryAll { await self.fetchJSON(HandoverCheck.endpoint, from: $0, within: .seconds(2)) }
+            .compactMapValues(\.self)
         let poolerProblems = cluster.members.flatMap { MemberHealth(page: pages[$0.name])?.problems ?? [] }
             .filter { $0.code == .pooler }
         return await HandoverCheck(request, in: cluster, settings) { pages[$0.name] }.warnings
