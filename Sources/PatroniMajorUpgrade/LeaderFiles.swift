@@ -6,6 +6,7 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniPostgres
 import PatroniSupport
+import SystemPackage
 
 /// It requires only the privileges of pg_rewind.
 struct LeaderFiles: Sendable {
@@ -37,14 +38,10 @@ struct LeaderFiles: Sendable {
         )
     }
 
-    /// The result is shorter than `count` at the end of the file.
-    func read(_ path: String, from offset: Int, count: Int) async throws(JobFailure) -> [UInt8] {
-        let bytes: [UInt8]?
-        do throws(SQLError) {
-            bytes = try await session.readFile(path, from: offset, count: count, by: time.now + Self.timeout)
-        } catch { throw JobFailure("could not read \"\(path)\" on the leader: \(error)") }
-        guard let bytes else { throw JobFailure("the leader has no file \"\(path)\"") }
-        return bytes
+    func download(_ path: String, to file: FilePath) async throws(JobFailure) {
+        guard try await session.download(path, to: file, timeout: Self.timeout, time: time) != nil else {
+            throw JobFailure("the leader has no file \"\(path)\"")
+        }
     }
 
     func close() async { await session.close() }

@@ -1,6 +1,5 @@
 // Stages the upgraded cluster on a replica from the leader's bundle, the replica's own table files and the new WAL.
 
-import Glibc
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
@@ -14,8 +13,6 @@ struct LinkedReplica: Sendable {
     let replica: ReplicaUpgrade
     let leader: ServerAddress
     let bundle: UpgradeBundle
-
-    private static let chunkBytes = 1 << 20
 
     private var layout: UpgradeLayout { replica.configuration.layout }
     private var server: LocalServer { replica.configuration.server }
@@ -61,18 +58,11 @@ struct LinkedReplica: Sendable {
 
     private func download(to file: FilePath) async throws(JobFailure) {
         let files = try await LeaderFiles(of: leader, for: server, time: time)
-        let output = try await runFileOperation { () throws(FileError) -> Int32 in
-            let descriptor = open(file.string, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-            if descriptor < 0 { throw FileError("create", file, .last) }
-            return descriptor
-        }
-        defer { close(output) }
-        for offset in stride(from: 0, to: Int.max, by: Self.chunkBytes) {
-            let chunk = try await files.read(AgentFile.upgradeBundle.rawValue, from: offset, count: Self.chunkBytes)
-            try await runFileOperation { () throws(FileError) in try DurableFile.append(chunk[...], to: output, file) }
-            if chunk.count < Self.chunkBytes { break }
+        let result = await Result.of { () async throws(JobFailure) in
+            try await files.download(AgentFile.upgradeBundle.rawValue, to: file)
         }
         await files.close()
+        try result.get()
     }
 
     /// Fetches all WAL since the bundle, as a base backup would contain it. That proves that the leader still has this WAL,

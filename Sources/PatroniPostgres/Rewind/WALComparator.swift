@@ -47,6 +47,14 @@ struct WALRange: Sendable, Hashable {
     }
 }
 
+extension LSN {
+    /// After the timeline, a segment's name contains the high 32 bits of the LSN and the segment number within that range.
+    init?(startOfSegment name: some StringProtocol, size: UInt64) {
+        guard let number = UInt64(name.suffix(16), radix: 16) else { return nil }
+        self.init((number & ~0xFFFF_FFFF) &+ (number & 0xFFFF_FFFF) &* size)
+    }
+}
+
 /// Compares WAL through a connection to the leader. The user needs the same file-reading privileges as pg_rewind.
 struct WALComparator {
     let walDirectory: FilePath

@@ -189,7 +189,7 @@ final class SlotManager {
         }
         let remedy =
             walFetcher.failure == nil
-            ? "the agent is fetching it from the primary"
+            ? "the agent will fetch it from the primary"
             : "the slot will be copied again after it has advanced on the primary"
         let stale = "requires WAL that is missing on this member; \(remedy)"
         var problems = consumers.problemsBySlotName

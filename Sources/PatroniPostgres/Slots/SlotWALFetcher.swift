@@ -1,6 +1,5 @@
 // Fetches the WAL that a replica's copies of logical slots require, and that is older than the replica's base backup.
 
-import Glibc
 import Logging
 import PatroniClusterModel
 import PatroniPlatform
@@ -13,8 +12,6 @@ import SystemPackage
 /// the replica's WAL has no gap at any time, and an interrupted transfer loses at most one segment.
 @PostgresActor
 final class SlotWALFetcher {
-    /// The smallest segment size.
-    private static let chunkSize = 1 << 20
     /// PostgreSQL removes files with this prefix after a crash.
     private static let temporaryName = "xlogtemp.patroni"
     /// The limit for each request, and not for the transfer.
@@ -116,28 +113,13 @@ final class SlotWALFetcher {
     )
         async throws(JobFailure) -> Bool
     {
-        let output = try await runFileOperation { () throws(FileError) -> Int32 in
-            let mode = GroupAccess.fileMode(in: file.parent)
-            let descriptor = open(file.string, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, mode)
-            if descriptor < 0 { throw FileError("create", file, .last) }
-            return descriptor
+        guard try await connection.download("pg_wal/\(name)", to: file, timeout: Self.timeout, time: time) == Int(size)
+        else { return false }
+        let field = WALRange.addressField
+        let address = try await runFileOperation { () throws(FileError) in
+            try FileReading.readRange(of: file, from: field.offset, count: field.count)
         }
-        defer { close(output) }
-        for offset in stride(from: 0, to: Int(size), by: Self.chunkSize) {
-            let chunk: [UInt8]
-            do throws(SQLError) {
-                let deadline = time.now + Self.timeout
-                chunk =
-                    try await connection.readFile("pg_wal/\(name)", from: offset, count: Self.chunkSize, by: deadline)
-                    ?? []
-            } catch { throw JobFailure("\(error)") }
-            let address = Array(chunk.dropFirst(WALRange.addressField.offset).prefix(WALRange.addressField.count))
-            guard chunk.count == Self.chunkSize,
-                offset > 0 || WALRange(start: start, count: 0).isInFile(withAddress: address, segmentSize: size)
-            else { return false }
-            try await runFileOperation { () throws(FileError) in try DurableFile.append(chunk[...], to: output, file) }
-        }
-        return true
+        return WALRange(start: start, count: 0).isInFile(withAddress: address, segmentSize: size)
     }
 
     /// Without the status file, PostgreSQL would archive the segment again after a promotion.
@@ -149,13 +131,5 @@ final class SlotWALFetcher {
                 directory.appending("archive_status/\(name).done"), "", mode: GroupAccess.fileMode(in: directory))
             try DurableFile.move(file, to: directory.appending(name))
         }
-    }
-}
-
-extension LSN {
-    /// After the timeline, a segment's name contains the high 32 bits of the LSN and the segment number within that range.
-    init?(startOfSegment name: some StringProtocol, size: UInt64) {
-        guard let number = UInt64(name.suffix(16), radix: 16) else { return nil }
-        self.init((number & ~0xFFFF_FFFF) &+ (number & 0xFFFF_FFFF) &* size)
     }
 }
