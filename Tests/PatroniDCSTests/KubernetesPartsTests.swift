@@ -233,7 +233,7 @@ import Testing
         #expect(other.replacementIfOutdated(stored) != nil)
     }
 
-    @Test func subsetsAreComparedOnlyByWhatAffectsRouting() throws {
+    @Test func subsetsAreComparedOnlyByWhatAffectsRouting() {
         let subsets = EndpointSubsets(
             namespace: "n", podName: "a", ip: "10.0.0.1", ports: [.init(name: "x"), .init(name: "y", port: 1)],
             pod: object("a", 7))
@@ -246,8 +246,13 @@ import Testing
             ["notReadyAddresses": [["ip": "10.0.0.2"]]], ["addresses": [address, address]],
             ["ports": [y, ["port": 5432]]], ["ports": [y, ["name": "x", "port": 5432, "protocol": "UDP"]]],
         ]
-        let expected = try #require(subsets.replacementIfOutdated(nil))
-        #expect(expected.array?.map { $0["ports"] } == [[["port": 5432, "name": "x"], ["port": 1, "name": "y"]]])
+        let reference: JSON = ["kind": "Pod", "uid": .null, "namespace": "n", "name": "a", "resourceVersion": "7"]
+        let expected: JSON = [
+            [
+                "addresses": [["ip": "10.0.0.1", "targetRef": reference]],
+                "ports": [["port": 5432, "name": "x"], ["port": 1, "name": "y"]],
+            ]
+        ]
         for fault in faults {
             // The stored reference might be to an earlier pod with the same name and address.
             #expect(subsets.replacementIfOutdated([.object(stored.patched(with: fault))]) == expected)

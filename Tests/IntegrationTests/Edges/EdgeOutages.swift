@@ -93,6 +93,22 @@ extension IntegrationTests {
             }
         }
 
+        @Test func `a replica beyond maximum_lag_on_failover waits for the former leader`() async throws {
+            try await Self.withPair { cluster, first, second in
+                try await Self.waitForRows(0, on: second)
+                try await second.stop()
+                for _ in 1...2 { try await first.sql("INSERT INTO t VALUES (1); SELECT pg_switch_wal()") }
+                try await first.stop()
+                try await Self.waitForLockExpiry(cluster)
+                try second.start()
+
+                try await Self.expectRefusal("maximum_lag_on_failover", by: second)
+                try first.start()
+                #expect(try await cluster.waitForLeader() === first)
+                try await Self.waitForRows(2, on: second)
+            }
+        }
+
         @Test func `an old backup of the only member in /sync is not promoted`() async throws {
             var options = ClusterOptions()
             options.dynamic.append("synchronous_mode: true")
