@@ -30,14 +30,19 @@ import Testing
 extension SimulationPlan {
     /// Runs the plan, which must not violate an invariant, and returns the trace of one member.
     func events(of member: Int) async -> String {
+        await timedEvents(of: member).map(\.text).joined(separator: "\n")
+    }
+
+    /// The same trace as ``events(of:)``, with the time of each line.
+    func timedEvents(of member: Int) async -> [(time: Moment, text: String)] {
         await withCheckedContinuation { continuation in
             let code = DedicatedThread.start(name: "simulation", stackBytes: 16 << 20) {
-                var lines: [String] = []
-                let result = SimulationRun.run(self, configurations: SimulatedConfigurationCache()) { _, actor, text in
-                    if case .member(member) = actor { lines.append(text) }
+                var lines: [(time: Moment, text: String)] = []
+                let result = SimulationRun.run(self, configurations: SimulatedConfigurationCache()) {
+                    if case .member(member) = $1 { lines.append(($0, $2)) }
                 }
                 #expect(result.violation == nil)
-                continuation.resume(returning: lines.joined(separator: "\n"))
+                continuation.resume(returning: lines)
             }
             precondition(code == 0, "could not start a thread")
         }

@@ -143,6 +143,7 @@ final class ShutdownCoordinator {
         let stopResult = StopResult()
         let earlyHandover = PendingValue<LSN>()
         var hasFinalLSN = false
+        var isDCSUnresponsive = false
         var monitoring: Task<Bool, Never>?
         defer { monitoring?.cancel() }
         while true {
@@ -179,7 +180,10 @@ final class ShutdownCoordinator {
                 await sleepEvenIfCancelled(for: delay)
                 event = .timedOut
             case .readMembers: event = .membersRead(try? await dcs.readLatestCluster(by: now + .seconds(2)).members)
-            case .releaseLock(let position): event = .lockReleased(await releaseLock(at: position, after: observation))
+            case .releaseLock(let position):
+                let outcome = await releaseLock(at: position, after: observation)
+                isDCSUnresponsive = outcome.isUnknown
+                event = .lockReleased(outcome)
             case .writeLastLSNToDCS(let position):
                 // After the lease, the key might hold the LSN of another leader.
                 if lease.isValid {
@@ -188,7 +192,8 @@ final class ShutdownCoordinator {
                 event = .lastLSNWrittenToDCS
             case .publishMemberAsStopped:
                 await postgresObserver.refresh()
-                await publishStatus()
+                // The member key expires without a write, and another timeout would delay the agent's restart.
+                if !isDCSUnresponsive { await publishStatus() }
                 event = .memberPublished
             case .finished(let result):
                 record.append(ShutdownRecord.Step(step, nil, began: start))
