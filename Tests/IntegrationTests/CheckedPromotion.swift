@@ -117,6 +117,8 @@ extension IntegrationTests {
                     try await standby.poll("/metrics").body.contains("\npatroni_source_lag_bytes{")
                 }
                 let (source, marker) = (primary.dataDirectory, standby.dataDirectory + "/marker")
+                // Outside maintenance mode, the source's agent would restore its postgresql.conf.
+                try #require(try await primary.control("pause --wait").succeeded)
                 _ = try await Shell.run("touch \(marker); rm \(source)/postgresql*.conf* \(source)/pg_*.conf*")
                 let result = try await standby.control("reinit robin \(standby.name) --force --wait")
                 #expect(result.succeeded, "\(result)")
