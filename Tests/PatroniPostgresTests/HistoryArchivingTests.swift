@@ -4,6 +4,7 @@ import Glibc
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
+import PatroniPorts
 import SystemPackage
 import TestSupport
 import Testing
@@ -82,6 +83,36 @@ import Testing
             #expect(unlink("\(archive)/00000003.history") == 0)
             try await archiving(new).run(Timeline(4))
             #expect(try histories(in: archive) == found)
+        }
+    }
+
+    @Test func `an archive that is configured after the promotion keeps its history files`() async throws {
+        let archive = try makePostgresDirectory()
+        defer { try? FileTree.remove(FilePath(archive)) }
+        let (old, new) = (try TestMember("old"), try TestMember("new") { $0.parameters["archive_mode"] = "on" })
+        try await withMembers(old, new) {
+            try await old.bootstrap()
+            try await new.clone(from: old)
+            let (path, other) = ("\(archive)/00000003.history", "1\t0/2000000\tanother promotion\n")
+            try AtomicFile.write(FilePath(path), other)
+            giveToServer(path)
+            try await promote(new, after: old, leavingOutUntil: 3)
+            let server = try await new.database().server
+            _ = await server.monitor.observe(leaderTimeline: nil, by: soon())
+
+            // Like pgBackRest, this command overwrites a history file.
+            var settings = new.server.settings
+            settings.parameters["archive_command"] = .string("cp %p \(archive)/%f")
+            settings.recoveryConfiguration["restore_command"] = .string("cp \(archive)/%f %p")
+            await server.configuration.apply(settings, cluster: ClusterSettings(), force: false)
+            try await eventually("the new timeline's file") { try histories(in: archive).contains("00000004.history") }
+            // The next HA cycle does not follow at once.
+            try await Task.sleep(for: .seconds(2))
+            try await eventually("the missing file") {
+                _ = await server.monitor.observe(leaderTimeline: nil, by: soon())
+                return try histories(in: archive).contains("00000002.history")
+            }
+            #expect(try FileReading.text(FilePath(path)) == other)
         }
     }
 

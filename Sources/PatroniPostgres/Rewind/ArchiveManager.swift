@@ -17,9 +17,14 @@ final class ArchiveManager {
     private let log: Logger
     private let backlog: ArchiveBacklog
 
-    /// The background task that archives timeline history files, with the postmaster PID and timeline for which it was
-    /// started.
-    private var historyArchivingTask: (pid: Int32, timeline: Timeline, task: Task<Void, Never>)?
+    /// The circumstances for which the history files are archived once.
+    private struct HistoryArchiving: Equatable {
+        var pid: Int32
+        var timeline: Timeline
+        var restoreCommand: String?
+    }
+
+    private var historyArchiving: (circumstances: HistoryArchiving, task: Task<Void, Never>)?
 
     init(_ base: BaseComponents) {
         instance = base.instance
@@ -36,27 +41,30 @@ final class ArchiveManager {
         backlog.record(running)
     }
 
-    /// Archives missing timeline history files in the background, once for each postmaster and timeline of a primary.
-    /// It does not matter whether the agent promoted the primary or found it already running.
+    /// Archives missing timeline history files in the background. It does not matter whether the agent promoted the
+    /// primary or found it already running.
     private func archiveHistoryFilesIfNeeded(for running: RunningServer?) {
         guard let running, let postmaster = tracker.postmaster else { return }
+        let wanted = requiredHistoryArchiving(for: running, pid: postmaster.pid)
+        if wanted == historyArchiving?.circumstances { return }
+        historyArchiving.take()?.task.cancel()
+        guard let wanted else { return }
+        let archiver = TimelineHistoryArchiver.ArchiverCallbacks(
+            postmaster, connections.settings.localConnection(.patroni), time: time)
+        var archiving = TimelineHistoryArchiver(
+            instance.server(version: running.version), instance.binaries, archiver, logger: log, time: time)
+        archiving.isOutdated = { await self.requiredHistoryArchiving(for: running, pid: wanted.pid) != wanted }
+        // The task is detached, because it must continue if the job or cycle that observed the primary is cancelled.
+        historyArchiving = (wanted, Task.detached { [archiving] in await archiving.run(wanted.timeline) })
+    }
+
+    private func requiredHistoryArchiving(for running: RunningServer, pid: Int32) -> HistoryArchiving? {
         // The backup service reads its archive first, and so never replaces another site's history file with a placeholder.
         guard running.isPrimary, let timeline = running.timeline, timeline > Timeline(1),
             instance.settings.backup?.isManaged != true
-        else {
-            historyArchivingTask?.task.cancel()
-            historyArchivingTask = nil
-            return
-        }
-        if historyArchivingTask?.pid == postmaster.pid, historyArchivingTask?.timeline == timeline { return }
-        historyArchivingTask?.task.cancel()
-        guard let version = instance.version else { return }
-        let archiver = TimelineHistoryArchiver.ArchiverCallbacks(
-            postmaster, connections.settings.localConnection(.patroni), time: time)
-        let archiving = TimelineHistoryArchiver(
-            instance.server(version: version), instance.binaries, archiver, logger: log, time: time)
-        // The task is detached, because it must continue if the job or cycle that observed the primary is cancelled.
-        historyArchivingTask = (postmaster.pid, timeline, Task.detached { await archiving.run(timeline) })
+        else { return nil }
+        let restoreCommand = instance.server(version: running.version).restoreCommand
+        return HistoryArchiving(pid: pid, timeline: timeline, restoreCommand: restoreCommand)
     }
 
     func isArchiving(by deadline: Moment) async -> Bool {

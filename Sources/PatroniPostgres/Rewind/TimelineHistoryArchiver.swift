@@ -76,9 +76,12 @@ struct TimelineHistoryArchiver: Sendable {
     /// How long PostgreSQL's archiver can keep failing on a history file before the agent gives up and deletes the
     /// file's `.ready` marker.
     var failureTimeout: Duration = .seconds(10)
+    /// Returns whether the settings that this value was created with have been replaced. The archive might then be
+    /// another one, with history files that a placeholder must not overwrite.
+    var isOutdated: @Sendable () async -> Bool = { false }
 
-    /// Runs until the archive is complete, the server has exited or the task is cancelled. `own` is the primary's
-    /// timeline.
+    /// Runs until the archive is complete, the server has exited, the settings are outdated or the task is cancelled.
+    /// `own` is the primary's timeline.
     func run(_ own: Timeline) async {
         guard await waitUntilArchived(own) == .archived else { return }
         for attempt in 1...maximumAttempts {
@@ -115,6 +118,7 @@ struct TimelineHistoryArchiver: Sendable {
             case nil where mark == .done || !isLeftOut: continue
             case false?, nil: break
             }
+            if await isOutdated() { return true }
             switch await submitToArchiver(timeline) {
             case .archived:
                 logger.info(
