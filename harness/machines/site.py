@@ -238,8 +238,10 @@ class Site:
         (programs / 'patronictl').symlink_to('patroni')
         # A debug build needs the toolchain's libraries.
         self.runtime = ' '.join(re.findall(r'=> (\S+)/libswiftCore', call('ldd', program)))
-        call(PROJECT / 'scripts/package', '0+machines', env=dict(os.environ, BUILD=str(programs)))
-        shutil.move(next(PROJECT.glob('dist/patroni-swift_0+machines_*.deb')), self.shared / 'patroni-swift.deb')
+        # The version is higher than any release's, so that apt upgrades to it. Concurrent runs build their packages in one directory.
+        version = f'999+machines{os.getpid()}'
+        call(PROJECT / 'scripts/package', version, env=dict(os.environ, BUILD=str(programs)))
+        shutil.move(next(PROJECT.glob(f'dist/patroni-swift_{version}_*.deb')), self.shared / 'patroni-swift.deb')
 
     def prepare_debian(self):
         self.debian = (self.options.debian or self.work / 'debian').resolve()
