@@ -185,15 +185,10 @@ final class ShutdownCoordinator {
                 isDCSUnresponsive = outcome.isUnknown
                 event = .lockReleased(outcome)
             case .writeLastLSNToDCS(let position):
-                // After the lease, the key might hold the LSN of another leader.
-                if lease.isValid {
-                    _ = await dcs.writeStatus(ClusterStatus(leaderLSN: position), by: now + .seconds(1))
-                }
+                await writeLastLSN(position)
                 event = .lastLSNWrittenToDCS
             case .publishMemberAsStopped:
-                await postgresObserver.refresh()
-                // The member key expires without a write, and another timeout would delay the agent's restart.
-                if !isDCSUnresponsive { await publishStatus() }
+                await publishMemberAsStopped(isDCSUnresponsive: isDCSUnresponsive)
                 event = .memberPublished
             case .finished(let result):
                 record.append(ShutdownRecord.Step(step, nil, began: start))
@@ -213,6 +208,18 @@ final class ShutdownCoordinator {
         // never return to archive its backlog.
         postmaster.limitArchiver(skipping: observation.isAgentShuttingDown ? .stalledFile : .backlog)
         return await leaseKeeper.release(lastLSN: position)
+    }
+
+    private func writeLastLSN(_ position: LSN, isolation: isolated any Actor = #isolation) async {
+        // After the lease, the key might hold the LSN of another leader.
+        guard lease.isValid else { return }
+        _ = await dcs.writeStatus(ClusterStatus(leaderLSN: position), by: now + .seconds(1))
+    }
+
+    private func publishMemberAsStopped(isDCSUnresponsive: Bool, isolation: isolated any Actor = #isolation) async {
+        await postgresObserver.refresh()
+        // The member key expires without a write, and another timeout would delay the agent's restart.
+        if !isDCSUnresponsive { await publishStatus() }
     }
 
     /// Returns the task of ``StalledShutdownMonitor/start(reportingTo:isolation:)``.
