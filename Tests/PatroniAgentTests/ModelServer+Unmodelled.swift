@@ -23,6 +23,7 @@ extension ModelServer {
     func parameter(_ name: String, by deadline: Moment) async -> ParameterReading? { nil }
     func isStorageWritable(by deadline: Moment) async -> Bool { true }
     func restartWALReceiver() async -> Bool { false }
+    func isShuttingDown() async -> Bool { false }
     func isShutdownWaitingForSessions() async -> Bool { false }
     func waitForExit() async {}
     nonisolated func limitArchiver(skipping limit: StopSupervision.ArchiverLimit) {}

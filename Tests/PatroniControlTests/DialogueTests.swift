@@ -177,6 +177,16 @@ final class ClusterOnPaper: Sendable {
         await cluster.remove()
     }
 
+    @Test func `a switchover does not replace a pending failover if the leader is unreachable`() async throws {
+        let cluster = try await ClusterOnPaper()
+        #expect(await cluster.run(["failover", "--candidate", "beta", "--force"], typing: []).code == 0)
+        let run = await cluster.run(["switchover", "--force"], typing: [])
+        #expect(run.code == 1)
+        #expect(run.complaints.contains("a failover to \"beta\" is pending"), "\(run.complaints)")
+        #expect(try await cluster.failover?.json.text() == #"{"member":"beta"}"#)
+        await cluster.remove()
+    }
+
     @Test func `a new configuration comes first, then a patch, then single values`() async throws {
         let cluster = try await ClusterOnPaper(["ttl": 30, "loop_wait": 10])
         try AtomicFile.write(FilePath(cluster.folder + "/new"), "{ttl: 40, retry_timeout: 5}")

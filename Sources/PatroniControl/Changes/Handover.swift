@@ -109,6 +109,12 @@ struct Handover: ClusterChange {
     }
 
     func conclude(_ session: ControlSession) async throws(ControlError) {
+        // A switchover depends on the unreachable leader, so it would prolong the outage that the failover ends.
+        if order.isSwitchover, let pending = try await session.refresh(view).cluster.failover, !pending.isSwitchover,
+            let candidate = pending.candidate
+        {
+            throw .failed("the leader is unreachable, and a failover to \"\(candidate)\" is pending")
+        }
         try await session.writeFailoverKey(
             order, ifVersion: nil, in: view, notice: "Could not \(operation) using Patroni api, falling back to DCS")
         session.showMembers(view)

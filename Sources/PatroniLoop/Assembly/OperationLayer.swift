@@ -43,7 +43,7 @@ struct OperationLayer {
             jobs: state.jobs, lease: state.lease,
             leaseKeeper: leadership.leaseKeeper, board: status.statusBoard, checkpointer: services.checkpointer,
             handover: services.handover, shutdown: services.shutdown, dcs: ports.dcs,
-            replication: ports.server.replication, callbacks: ports.callbacks,
+            postmaster: ports.server.postmaster, replication: ports.server.replication, callbacks: ports.callbacks,
             time: ports.time, log: ports.logger)
         demoter = Demoter(
             config: state.config, cluster: state.cluster, ruleState: state.ruleState, postgres: state.postgres,

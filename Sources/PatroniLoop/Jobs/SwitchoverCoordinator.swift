@@ -21,6 +21,7 @@ final class SwitchoverCoordinator {
     private let handover: HandoverMonitor
     private let shutdown: ShutdownCoordinator
     private let dcs: any DCSClient
+    private let postmaster: any PostmasterControl
     private let replication: any ReplicationControl
     private let callbacks: any RoleCallbacks
     private let time: any TimeSource
@@ -30,9 +31,8 @@ final class SwitchoverCoordinator {
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
         jobs: JobStatus, lease: LeaseStatus,
         leaseKeeper: LeaseKeeper, board: StatusBoard, checkpointer: Checkpointer, handover: HandoverMonitor,
-        shutdown: ShutdownCoordinator, dcs: any DCSClient, replication: any ReplicationControl,
-        callbacks: any RoleCallbacks, time: any TimeSource,
-        log: Logger
+        shutdown: ShutdownCoordinator, dcs: any DCSClient, postmaster: any PostmasterControl,
+        replication: any ReplicationControl, callbacks: any RoleCallbacks, time: any TimeSource, log: Logger
     ) {
         self.config = config
         self.cluster = cluster
@@ -46,6 +46,7 @@ final class SwitchoverCoordinator {
         self.handover = handover
         self.shutdown = shutdown
         self.dcs = dcs
+        self.postmaster = postmaster
         self.replication = replication
         self.callbacks = callbacks
         self.time = time
@@ -67,6 +68,12 @@ final class SwitchoverCoordinator {
     /// Runs a checkpoint and, for a switchover of a primary, waits until a candidate has received it. A stalled candidate
     /// thus causes no write downtime.
     func prepare(for request: FailoverRequest, isolation: isolated any Actor = #isolation) async -> JobOutcome {
+        // The previous agent process can have begun the shutdown, and writes have then stopped already.
+        if await postmaster.isShuttingDown() {
+            log.info("PostgreSQL is already shutting down")
+            jobs.recordPreparedRequest(request)
+            return .succeeded
+        }
         let isRequested = { self.cluster.lastKnown?.failover == request }
         if request.isSwitchover { await prewarmCandidates(of: request, while: isRequested) }
         let position = postgres.primaryLSN

@@ -90,13 +90,17 @@ struct PostmasterController {
 
     func isFenced() async -> Bool { await tracker.postmaster?.isFenced() ?? false }
 
-    func isShutdownWaitingForSessions() async -> Bool {
+    func isShuttingDown() async -> Bool {
         let (directory, deadline) = (instance.settings.dataDirectory, time.now + .seconds(2))
-        guard await offPool(by: deadline, time: time, { PostmasterFile.read(directory)?.status == .stopping }) == true,
-            (try? await instance.controlDataReader.read(by: deadline))?.state == .inProduction
+        guard await offPool(by: deadline, time: time, { PostmasterFile.read(directory)?.status == .stopping }) == true
         else { return false }
         await adoptRunningServer(by: deadline)
         return tracker.isRunning
+    }
+
+    func isShutdownWaitingForSessions() async -> Bool {
+        guard await isShuttingDown() else { return false }
+        return (try? await instance.controlDataReader.read(by: time.now + .seconds(2)))?.state == .inProduction
     }
 
     func waitForExit() async {

@@ -98,15 +98,16 @@ final class ShutdownSupervisor {
         async throws(JobFailure)
     {
         // Read the role from pg_control, because the recovery settings might be unknown if the agent found PostgreSQL
-        // already running.
-        let isPrimary = (try? await instance.controlDataReader.read(by: time.now + .seconds(1)))?.state == .inProduction
+        // already running. The previous agent process can have begun a fast shutdown, which changes the state.
+        let state = (try? await instance.controlDataReader.read(by: time.now + .seconds(1)))?.state
+        let isPrimary = state == .inProduction || mode == .fast && (state == .shuttingDown || state == .shutDown)
         var supervision = StopSupervision(mode, requestedAt: time.now, settings: instance.cluster, isPrimary: isPrimary)
         // If no other member is waiting to take over, as in a restart, a crash would only add a crash recovery (HA-147).
         if consumers == nil, mode != .immediate { supervision.stopTimeout = nil }
         supervision.consumers = consumers?.mapValues(\.progress)
         var senderWarningDue: Moment? = consumers != nil ? time.now + StopSupervision.stallTimeout : nil
         var slownessWarningDue = time.now + instance.cluster.ttl
-        var mightHaveSessions = isPrimary && mode == .fast
+        var mightHaveSessions = state == .inProduction && mode == .fast
         while !Task.isCancelled, deadline.map({ time.now < $0 }) ?? true {
             let next = time.now + (mode == .immediate ? Self.immediatePollInterval : Self.pollInterval)
             if await server.process.waitForExit(by: min(deadline ?? next, next), time: time) { return }

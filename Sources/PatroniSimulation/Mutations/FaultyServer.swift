@@ -169,6 +169,7 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
     }
     func checkpoint(by deadline: Moment) async throws(JobFailure) { try await inner.checkpoint(by: deadline) }
     func terminateWALSenders(of members: [MemberName]) async { await inner.terminateWALSenders(of: members) }
+    func isShuttingDown() async -> Bool { await inner.isShuttingDown() }
     func isShutdownWaitingForSessions() async -> Bool { await inner.isShutdownWaitingForSessions() }
     nonisolated func limitArchiver(skipping limit: StopSupervision.ArchiverLimit) {
         inner.limitArchiver(skipping: limit)

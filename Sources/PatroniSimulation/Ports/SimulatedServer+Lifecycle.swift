@@ -137,6 +137,11 @@ extension SimulatedServer {
         return agentProcess.isDead || world.postgresServers[id].phase.isStopping
     }
 
+    func isShuttingDown() async -> Bool {
+        world.postgresServers.advance(to: world.now)
+        return world.postgresServers[id].hasPostmaster && world.postgresServers[id].phase.isStopping
+    }
+
     func terminateWALSenders(of members: [MemberName]) async {
         if agentProcess.isDead { return }
         for name in members { world.postgresServers.terminateSenders(to: name, on: id, at: world.now) }

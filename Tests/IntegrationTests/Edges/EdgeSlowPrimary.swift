@@ -181,6 +181,34 @@ extension IntegrationTests {
             }
         }
 
+        /// The test requests the shutdown itself, because the stall would also block the checkpoint that precedes it.
+        @Test(arguments: [0, 3])
+        func `a restarted agent completes a switchover whose shutdown has begun`(stopTimeout: Int) async throws {
+            try await Self.withPair(["synchronous_mode: true", "primary_stop_timeout: \(stopTimeout)"]) { pair in
+                try await pair.primary.sql("INSERT INTO t VALUES (1)")
+                pair.primary.agent?.send(SIGKILL)
+                try await eventually("the agent's exit") { pair.primary.isAgentRunning ? nil : true }
+                try await pair.stall("\(pair.primary.dataDirectory)/base/*")
+                kill(try #require(pair.postmaster), SIGINT)
+                try await eventually("the shutdown checkpoint") {
+                    await pair.primary.logged("checkpoint starting: shutdown") ? true : nil
+                }
+                _ = try await pair.replica.control("switchover --force")
+                try pair.primary.start()
+                try await eventually("the demotion") {
+                    await pair.primary.logged("switchover: demoting myself") ? true : nil
+                }
+                if stopTimeout == 0 {
+                    try await pair.expectPrimarySurvives(for: .seconds(5))
+                    try await pair.endStall()
+                }
+                try await pair.cluster.waitForLeader(otherThan: pair.primary, within: .seconds(40))
+                #expect(try await pair.replica.sql("TABLE t") == "1")
+                #expect(await pair.primary.logged("received immediate shutdown") == (stopTimeout > 0))
+                if stopTimeout > 0 { try await pair.endStall() }
+            }
+        }
+
         @Test func `a slow restart outlasts primary_start_timeout, and is ended by a manual failover`() async throws {
             try await Self.withPair(["primary_start_timeout: 3"]) { pair in
                 try await pair.stall("\(pair.primary.dataDirectory)/postmaster.pid")
