@@ -107,13 +107,14 @@ final class TestCluster: Sendable {
     }
 
     func writeFiles(of member: TestMember, _ options: ClusterOptions) async throws {
-        let yaml = configuration(of: member, options)
+        let (yaml, user) = (configuration(of: member, options), lab.user ?? "$(id -un)")
+        // A running server can remove its files during the search.
         try await Shell.check(
             """
             mkdir -p \(member.folder) && cat > \(member.configurationFile) <<'YAML'
             \(yaml)
             YAML
-            chown -R \(lab.user ?? "$(id -un)"): \(member.folder)
+            find \(member.folder) -ignore_readdir_race ! -user \(user) -exec chown -h \(user): {} +
             """)
         if api != nil { try await writeKubeconfig(of: member) }
     }

@@ -13,8 +13,8 @@ extension RealSituation {
             try await stage.change(#"{"member_slots_ttl": 0, "removed_members": ["pg2", "pg3"]}"#)
             for member in [stage.pg2, stage.pg3] { try await member.stop() }
         },
-        RealSituation("Writes available", "Pending restart", ["on pg2.": "on pg2 for max_connections."]) { stage in
-            try await stage.pg2.sql("ALTER SYSTEM SET max_connections = 30")
+        RealSituation("Writes available", "Pending restart", ["on pg2.": "on pg2 for shared_buffers."]) { stage in
+            try await stage.pg2.sql("ALTER SYSTEM SET shared_buffers = '20MB'")
             try await stage.pg2.sql("SELECT pg_reload_conf()")
         },
         RealSituation("Writes available", "synchronous_mode: on with one synchronous standby") { stage in
