@@ -115,16 +115,16 @@ final class ShutdownCoordinator {
         return result.handoverFailure
     }
 
-    /// Stops PostgreSQL without releasing the leader lock. The lease ends as soon as PostgreSQL can no longer commit, and
-    /// the shutdown then takes as long as it needs, so that the replicas receive all WAL.
+    /// Stops PostgreSQL without depending on the DCS. The lease ends as soon as PostgreSQL can no longer commit, and the
+    /// shutdown then takes as long as it needs, so that the replicas receive all WAL.
     func stopWithoutHandover(isolation: isolated any Actor = #isolation) async throws(JobFailure) {
         let latest = lease.expiry.map { $0 - Timeouts.fencingMarginBeforeLeaseExpiry } ?? now + .seconds(2)
         let fencingTime = max(latest, now + .milliseconds(500))
-        let result = StopResult()
-        beginFastShutdown(
-            after: observations.current(), requestBy: now + (fencingTime - now) / 2, reportingTo: result)
+        let (result, observation) = (StopResult(), observations.current())
+        beginFastShutdown(after: observation, requestBy: now + (fencingTime - now) / 2, reportingTo: result)
         await fence.start(result, notBefore: fencingTime).value
         leaseKeeper.endLeaseWithoutReleasingLock()
+        if observation.isOrWasPrimary { await stalledShutdown.releaseUnexpiredLock(during: result) }
         while true {
             if let outcome = await result.value(by: now + .seconds(10), time: time) { return try outcome.get() }
         }

@@ -78,8 +78,8 @@ final class StalledShutdownMonitor {
                     // The caller cancels this task as soon as PostgreSQL has exited.
                     return await Task { await giveUp(isolation: isolation) }.value
                 }
-                // The lock of an exiting Patroni can expire after this time.
-                if let earlyHandover, now - began >= settings.ttl - settings.loopWait,
+                // A restart or a switchover waits for the checkpoint, because the server would otherwise need a rewind.
+                if let earlyHandover, observations.current().isAgentShuttingDown, now - began >= earlyHandoverDelay,
                     let end = await endOfWALThatSuccessorHas(isolation: isolation)
                 {
                     earlyHandover.resolve(end)
@@ -89,6 +89,23 @@ final class StalledShutdownMonitor {
             return false
         }
     }
+
+    /// Supervises the shutdown of a primary whose lease has ended, until it has a result or the leader lock is released.
+    /// That lock might never expire, because it can share its DCS session with the member key.
+    func releaseUnexpiredLock(during stop: ShutdownFence.StopResult, isolation: isolated any Actor = #isolation) async {
+        var heldSince: Moment?
+        while await stop.value(by: now + Self.interval, time: time) == nil, !Task.isCancelled {
+            heldSince = cluster.current?.leaderName == me ? heldSince ?? now : nil
+            guard let heldSince, now - heldSince >= earlyHandoverDelay,
+                await endOfWALThatSuccessorHas(isolation: isolation) != nil, stop.resolvedValue == nil
+            else { continue }
+            log.warning("releasing the leader lock before the slow shutdown checkpoint, because a replica has all WAL")
+            if await !leaseKeeper.release(lastLSN: nil).isUnknown { return }
+        }
+    }
+
+    /// Patroni does not renew the lock while it exits or demotes without the DCS, so its lock can expire after this time.
+    private var earlyHandoverDelay: Duration { settings.ttl - settings.loopWait }
 
     private func probeStorage(isolation: isolated any Actor) async {
         while true {
@@ -122,9 +139,8 @@ final class StalledShutdownMonitor {
     }
 
     /// Returns the end of the WAL if this server will never commit again, and a promotion would lose none of its commits.
-    /// A restart or a switchover waits for the checkpoint instead, because the server would otherwise need a rewind.
     private func endOfWALThatSuccessorHas(isolation: isolated any Actor) async -> LSN? {
-        guard observations.current().isAgentShuttingDown, await postmaster.isFenced(),
+        guard await postmaster.isFenced(),
             let state = try? await dcs.readCluster(by: now + Self.interval), state.leaderName == me,
             let end = await monitor.endOfWAL(by: now + settings.retryTimeout)
         else { return nil }

@@ -106,6 +106,25 @@ extension IntegrationTests {
             }
         }
 
+        /// A restart of etcd renews the session that the leader lock shares with the member key.
+        @Test func `a replica takes over if the DCS returns during a slow demotion`() async throws {
+            try await Self.withPair { pair in
+                try await pair.primary.sql("INSERT INTO t VALUES (1)")
+                try await pair.stall("\(pair.primary.dataDirectory)/base/*")
+                pair.cluster.etcd?.daemon.send(SIGSTOP)
+                try await eventually("the shutdown checkpoint", within: .seconds(40)) {
+                    await pair.primary.logged("checkpoint starting: shutdown") ? true : nil
+                }
+                let etcd = try await pair.cluster.etcd?.restart()
+                defer { etcd?.send(SIGKILL) }
+                try await pair.cluster.waitForLeader(otherThan: pair.primary, within: .seconds(60))
+                #expect(try await pair.replica.sql("TABLE t") == "1")
+                try await pair.endStall()
+                try await pair.cluster.waitForStreaming(pair.primary)
+                #expect(await !pair.primary.logged("received immediate shutdown"))
+            }
+        }
+
         /// Begins a DCS outage while one session waits for the disk, and returns when that session is suspended.
         private static func outlastLease(in pair: Pair) async throws {
             try await pair.stall("\(pair.primary.dataDirectory)/pg_wal/*")

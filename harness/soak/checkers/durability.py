@@ -94,10 +94,13 @@ class Durability(Checker):
         self._lost: set[int] = set()
 
     def check(self, period: Period) -> None:
-        if not period.primary:
+        # Commits can also be lost in an episode after which a replica has not recovered.
+        writable = (node for node in self.cluster.nodes if node.query('SELECT 1 WHERE NOT pg_is_in_recovery()'))
+        primary = period.primary or next(writable, None)
+        if not primary:
             return
         acknowledged = list(self.history.writes)
-        stored = stored_ids(period.primary, (ROWS, LOCAL_ROWS))
+        stored = stored_ids(primary, (ROWS, LOCAL_ROWS))
         groups: dict[tuple[Term, tuple[str, ...], str, str], list[Write]] = defaultdict(list)
         for index, write in enumerate(acknowledged):
             if write.id not in stored and write.id not in self._lost:
