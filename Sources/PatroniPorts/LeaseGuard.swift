@@ -20,6 +20,8 @@ package protocol LeaseGuard: Sendable {
     func takeSuspension() -> Bool
     /// Whether a separate process terminates PostgreSQL at the deadline set by ``allowWrites(until:)``.
     var hasFencer: Bool { get }
+    /// When the fencer terminates PostgreSQL. The deadline of the previous agent process applies until this one sets its own.
+    var fencerDeadline: Moment? { get }
     /// Why this member must not be promoted, or nil if it can be promoted. The property is read just before a promotion
     /// and can block briefly.
     var promotionObstacle: String? { get async }
@@ -60,6 +62,7 @@ package struct NoLeaseGuard: LeaseGuard {
     package func setSuspensionDeadline(_ moment: Moment?) {}
     package func takeSuspension() -> Bool { false }
     package var hasFencer: Bool { false }
+    package var fencerDeadline: Moment? { nil }
     package var stepDownReason: String? { nil }
     package var statusSummary: String? { nil }
     package func apply(_ watchdog: WatchdogSettings, _ settings: ClusterSettings) {}

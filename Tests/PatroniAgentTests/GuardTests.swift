@@ -27,6 +27,7 @@ final class HeardGuard: LeaseGuard {
     func takeFencingEvent() -> FencingEvent? { nil }
     func setWatchdogDeadline(_ end: Moment?) {}
     func setSuspensionDeadline(_ moment: Moment?) {}
+    var fencerDeadline: Moment? { nil }
     var stepDownReason: String? { nil }
     var statusSummary: String? { nil }
     func apply(_ watchdog: WatchdogSettings, _ settings: ClusterSettings) {}

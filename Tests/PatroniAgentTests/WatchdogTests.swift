@@ -44,6 +44,7 @@ private struct Leashed: LeaseGuard {
     func setSuspensionDeadline(_ moment: Moment?) {}
     func takeSuspension() -> Bool { false }
     var hasFencer: Bool { false }
+    var fencerDeadline: Moment? { nil }
     var statusSummary: String? { nil }
     func apply(_ watchdog: WatchdogSettings, _ cluster: ClusterSettings) {
         dog.applySettings(settings ?? watchdog, cluster)

@@ -23,9 +23,7 @@ extension Situation {
     /// Whether the election would have a winner that can commit. Members can share their storage, so only replicas that have
     /// just completed a write count as candidates, as voters and as the successor's synchronous standby.
     var hasBetterSuccessor: Bool {
-        let election = electionWithoutThisLeader { facts.storageOfPeers?[$0.name] == true }
-        guard let cluster, let winner = election.winner else { return false }
-        return cluster.canCommit(afterPromoting: winner, settings) { election[$0.name]?.isReplica == true }
+        winnerThatCanCommit(in: electionWithoutThisLeader { facts.storageOfPeers?[$0.name] == true }) != nil
     }
 
     /// Whether an operator has requested a failover to another member.
@@ -39,10 +37,11 @@ extension Situation {
         return electionWithoutThisLeader().handoverObstacle(of: candidate) == nil ? decision : nil
     }
 
-    /// Whether the election would have a winner that has received the WAL up to `end`.
+    /// Whether the election would have a winner that can commit, and has received the WAL up to `end`. A replica that does not
+    /// report the state of its storage counts, because it might run Patroni.
     package func hasSuccessor(withWALUpTo end: LSN) -> Bool {
-        let election = electionWithoutThisLeader()
-        return election.winner.flatMap { election[$0] }.map { $0.lsn >= end } ?? false
+        let election = electionWithoutThisLeader { facts.storageOfPeers?[$0.name] != false }
+        return winnerThatCanCommit(in: election).map { $0.lsn >= end } ?? false
     }
 
     /// Whether a leader should abandon a shutdown during which its storage or its server has stalled for `ttl`. The lock of an
@@ -50,5 +49,12 @@ extension Situation {
     package var shouldAbandonStalledShutdown: Bool {
         if observation.isAgentShuttingDown || isFailoverToOtherMemberRequested { return hasPossibleSuccessor }
         return cluster?.sealedFailoverObstacle(settings) == nil && hasBetterSuccessor
+    }
+
+    private func winnerThatCanCommit(in election: Election) -> Candidate? {
+        guard let cluster, let winner = election.winner,
+            cluster.canCommit(afterPromoting: winner, settings, isAvailable: { election[$0.name]?.isReplica == true })
+        else { return nil }
+        return election[winner]
     }
 }

@@ -17,8 +17,9 @@ struct ControlLayer {
     ) {
         startup = Startup(
             config: state.config, postgres: state.postgres, ruleState: state.ruleState, requests: state.requests,
-            leaseKeeper: leadership.leaseKeeper, leaseFile: status.leaseFile, failsafe: state.failsafe,
-            seals: status.sealKeeper, stateFiles: services.stateFiles, postgresObserver: services.postgresObserver,
+            lease: state.lease, leaseKeeper: leadership.leaseKeeper, leaseFile: status.leaseFile,
+            failsafe: state.failsafe, seals: status.sealKeeper, stateFiles: services.stateFiles,
+            postgresObserver: services.postgresObserver,
             flightRecord: state.flightRecord, lostWALReporter: status.lostWALReporter, instance: ports.instance,
             dcs: ports.dcs, peers: ports.peers, upgrader: ports.server.upgrader, restorer: ports.server.restorer,
             time: ports.time, log: ports.logger)

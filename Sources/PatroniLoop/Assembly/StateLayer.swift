@@ -32,7 +32,8 @@ struct StateLayer {
         requests = RequestQueue(wakeUp: wakeUp, host: ports.host, time: ports.time, log: ports.logger)
         rateLimiter = CycleRateLimiter(at: ports.time.now)
         lease = LeaseStatus(
-            config: config, postgres: postgres, ruleState: ruleState, agentID: ports.instance.id, time: ports.time)
+            config: config, postgres: postgres, ruleState: ruleState, agentID: ports.instance.id,
+            leaseGuard: ports.leaseGuard, time: ports.time)
         flightRecord = FlightRecordKeeper(
             config: config, recording: ports.flightRecorder, time: ports.time, log: ports.logger)
         failsafe = FailsafeMembership(

@@ -22,6 +22,7 @@ final class Startup {
     private let postgres: PostgresStateCache
     private let ruleState: RuleStateHolder
     private let requests: RequestQueue
+    private let lease: LeaseStatus
     private let leaseKeeper: LeaseKeeper
     private let leaseFile: LeaseFile
     private let failsafe: FailsafeMembership
@@ -40,8 +41,8 @@ final class Startup {
 
     init(
         config: ActiveConfiguration, postgres: PostgresStateCache, ruleState: RuleStateHolder, requests: RequestQueue,
-        leaseKeeper: LeaseKeeper, leaseFile: LeaseFile, failsafe: FailsafeMembership, seals: SealKeeper,
-        stateFiles: StateFiles, postgresObserver: PostgresObserver, flightRecord: FlightRecordKeeper,
+        lease: LeaseStatus, leaseKeeper: LeaseKeeper, leaseFile: LeaseFile, failsafe: FailsafeMembership,
+        seals: SealKeeper, stateFiles: StateFiles, postgresObserver: PostgresObserver, flightRecord: FlightRecordKeeper,
         lostWALReporter: LostWALReporter, instance: AgentInstance, dcs: any DCSClient, peers: any PeerClient,
         upgrader: any MajorUpgrading, restorer: any ClusterRestoring, time: any TimeSource, log: Logger
     ) {
@@ -49,6 +50,7 @@ final class Startup {
         self.postgres = postgres
         self.ruleState = ruleState
         self.requests = requests
+        self.lease = lease
         self.leaseKeeper = leaseKeeper
         self.leaseFile = leaseFile
         self.failsafe = failsafe
@@ -81,9 +83,10 @@ final class Startup {
         // Use a shorter DCS timeout if the previous agent process saved a lease. This leaves time for a failsafe check
         // before the lease expires.
         let timeout = savedLease.map { min(settings.retryTimeout, max(.seconds(1), ($0.until - now) / 3)) }
+        let deadline = timeout.map { now + $0 } ?? lease.dcsRequestDeadline()
         var roleConflict = config.layered.clusterRoleConflict
         do throws(DCSError) {
-            let state = try await readClusterForFirstTime(by: now + (timeout ?? settings.retryTimeout))
+            let state = try await readClusterForFirstTime(by: deadline)
             if state.configuration != nil { roleConflict = nil }
             ruleState.recordRead(of: state, me: me)
             if let existing = state.member(me), await peers.isAlive(existing, by: now + .seconds(3)) {

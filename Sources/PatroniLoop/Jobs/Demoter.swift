@@ -52,7 +52,7 @@ final class Demoter {
         var role = ruleState.role
         switch demotion {
         case .graceful(let request): return try await switchover.handOver(for: request)
-        case .withoutDCS: try await shutdown.stopWithoutHandover()
+        case .withoutDCS: try await shutdown.stopWithoutDCS()
         case .immediate:
             // A hung server is killed, so that the next primary does not have to wait for it.
             let isHung = if case .unresponsive = postgres.status { true } else { false }
@@ -65,7 +65,7 @@ final class Demoter {
             leaseKeeper.endLeaseWithoutReleasingLock()
             // A restart or an operator might have begun a shutdown.
             if await postmaster.isFenced() {
-                try await shutdown.stopWithoutHandover()
+                try await shutdown.stopWithoutDCS()
             } else {
                 try await postmaster.stop(.immediate, by: now + .seconds(2))
             }

@@ -117,14 +117,16 @@ final class ShutdownCoordinator {
 
     /// Stops PostgreSQL without depending on the DCS. The lease ends as soon as PostgreSQL can no longer commit, and the
     /// shutdown then takes as long as it needs, so that the replicas receive all WAL.
-    func stopWithoutHandover(isolation: isolated any Actor = #isolation) async throws(JobFailure) {
+    func stopWithoutDCS(isolation: isolated any Actor = #isolation) async throws(JobFailure) {
         let latest = lease.expiry.map { $0 - Timeouts.fencingMarginBeforeLeaseExpiry } ?? now + .seconds(2)
         let fencingTime = max(latest, now + .milliseconds(500))
         let (result, observation) = (StopResult(), observations.current())
         beginFastShutdown(after: observation, requestBy: now + (fencingTime - now) / 2, reportingTo: result)
         await fence.start(result, notBefore: fencingTime).value
         leaseKeeper.endLeaseWithoutReleasingLock()
-        if observation.isOrWasPrimary { await stalledShutdown.releaseUnexpiredLock(during: result) }
+        while observation.isOrWasPrimary, await stalledShutdown.waitForEarlyHandover(during: result) != nil {
+            if await !leaseKeeper.release(lastLSN: nil).isUnknown { break }
+        }
         while true {
             if let outcome = await result.value(by: now + .seconds(10), time: time) { return try outcome.get() }
         }
@@ -145,7 +147,11 @@ final class ShutdownCoordinator {
         var hasFinalLSN = false
         var isDCSUnresponsive = false
         var monitoring: Task<Bool, Never>?
-        defer { monitoring?.cancel() }
+        var handoverWait: Task<Void, Never>?
+        defer {
+            monitoring?.cancel()
+            handoverWait?.cancel()
+        }
         while true {
             let step = shutdown.nextStep()
             let start = now
@@ -159,7 +165,13 @@ final class ShutdownCoordinator {
                     await citusWorker.pauseClients()
                 }
                 beginFastShutdown(after: observation, reportingTo: stopResult)
-                if wasLeader { monitoring = superviseLeaderShutdown(stopResult, earlyHandover) }
+                if wasLeader {
+                    monitoring = superviseLeaderShutdown(stopResult)
+                    handoverWait = Task {
+                        let end = await stalledShutdown.waitForEarlyHandover(during: stopResult, isolation: isolation)
+                        if let end { earlyHandover.resolve(end) }
+                    }
+                }
                 event = .stopRequested
             case .waitForCheckpointOrExit(let timeout):
                 event = await waitForShutdownCheckpointOrExit(
@@ -167,6 +179,7 @@ final class ShutdownCoordinator {
                 switch event {
                 case .checkpointWritten, .successorHasAllWAL:
                     hasFinalLSN = true
+                    handoverWait?.cancel()
                     leaseKeeper.record(.writesStopped)
                 case .serverStopped:
                     monitoring?.cancel()
@@ -222,11 +235,11 @@ final class ShutdownCoordinator {
         if !isDCSUnresponsive { await publishStatus() }
     }
 
-    /// Returns the task of ``StalledShutdownMonitor/start(reportingTo:isolation:)``.
-    private func superviseLeaderShutdown(
-        _ result: StopResult, _ earlyHandover: PendingValue<LSN>, isolation: isolated any Actor = #isolation
-    ) -> Task<Bool, Never> {
-        let monitoring = stalledShutdown.start(reportingTo: earlyHandover)
+    /// Returns the task of ``StalledShutdownMonitor/start(isolation:)``.
+    private func superviseLeaderShutdown(_ result: StopResult, isolation: isolated any Actor = #isolation)
+        -> Task<Bool, Never>
+    {
+        let monitoring = stalledShutdown.start()
         _ = fence.start(result, notBefore: now)
         // A killed process does not exit while it is blocked on storage.
         Task { if await monitoring.value { result.resolve(.success(())) } }
@@ -287,11 +300,7 @@ final class ShutdownCoordinator {
             if !hasFinalLSN, let checkpoint = await monitor.shutdownCheckpoint(by: now + .seconds(2)) {
                 return .checkpointWritten(checkpoint, at: now)
             }
-            if !hasFinalLSN, let end = earlyHandover.resolvedValue {
-                log.warning(
-                    "releasing the leader lock before the slow shutdown checkpoint, because a replica has all WAL")
-                return .successorHasAllWAL(end)
-            }
+            if !hasFinalLSN, let end = earlyHandover.resolvedValue { return .successorHasAllWAL(end) }
             if let deadline, now >= deadline { return .timedOut }
             if let due = stoppingStateDue, now >= due {
                 stoppingStateDue = nil

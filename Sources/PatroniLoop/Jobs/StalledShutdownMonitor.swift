@@ -59,11 +59,7 @@ final class StalledShutdownMonitor {
 
     /// Monitors a shutdown until the returned task is cancelled. The task returns true if it has stopped PostgreSQL in
     /// immediate mode and released the leader lock.
-    ///
-    /// - Parameter earlyHandover: Receives the end of the WAL if the lock should be released before the shutdown checkpoint.
-    func start(reportingTo earlyHandover: PendingValue<LSN>? = nil, isolation: isolated any Actor = #isolation)
-        -> Task<Bool, Never>
-    {
+    func start(isolation: isolated any Actor = #isolation) -> Task<Bool, Never> {
         let (began, earlierRequest) = (now, cluster.lastKnown?.failover)
         storageWorkedAt = began
         return Task {
@@ -78,34 +74,33 @@ final class StalledShutdownMonitor {
                     // The caller cancels this task as soon as PostgreSQL has exited.
                     return await Task { await giveUp(isolation: isolation) }.value
                 }
-                // A restart or a switchover waits for the checkpoint, because the server would otherwise need a rewind.
-                if let earlyHandover, observations.current().isAgentShuttingDown, now - began >= earlyHandoverDelay,
-                    let end = await endOfWALThatSuccessorHas(isolation: isolation)
-                {
-                    earlyHandover.resolve(end)
-                }
                 await time.sleep(until: now + Self.interval)
             }
             return false
         }
     }
 
-    /// Supervises the shutdown of a primary whose lease has ended, until it has a result or the leader lock is released.
-    /// That lock might never expire, because it can share its DCS session with the member key.
-    func releaseUnexpiredLock(during stop: ShutdownFence.StopResult, isolation: isolated any Actor = #isolation) async {
+    /// Waits until the leader lock should be released before the shutdown checkpoint, and returns the end of the WAL. Returns
+    /// nil if the stop has a result first, or the task is cancelled.
+    ///
+    /// Patroni's lock can expire after the same time, because it is not renewed during an exit or a demotion without the DCS.
+    /// This member's lock might never expire, because it can share its DCS session with the member key.
+    func waitForEarlyHandover(during stop: ShutdownFence.StopResult, isolation: isolated any Actor = #isolation) async
+        -> LSN?
+    {
         var heldSince: Moment?
-        while await stop.value(by: now + Self.interval, time: time) == nil, !Task.isCancelled {
-            heldSince = cluster.current?.leaderName == me ? heldSince ?? now : nil
-            guard let heldSince, now - heldSince >= earlyHandoverDelay,
-                await endOfWALThatSuccessorHas(isolation: isolation) != nil, stop.resolvedValue == nil
+        repeat {
+            heldSince = lease.isValid || cluster.current?.leaderName == me ? heldSince ?? now : nil
+            // A restart or a switchover waits for the checkpoint, because the server would otherwise need a rewind.
+            guard !lease.isValid || observations.current().isAgentShuttingDown,
+                let heldSince, now - heldSince >= settings.ttl - settings.loopWait,
+                let end = await endOfWALThatSuccessorHas(isolation: isolation), stop.resolvedValue == nil
             else { continue }
             log.warning("releasing the leader lock before the slow shutdown checkpoint, because a replica has all WAL")
-            if await !leaseKeeper.release(lastLSN: nil).isUnknown { return }
-        }
+            return end
+        } while await stop.value(by: now + Self.interval, time: time) == nil && !Task.isCancelled
+        return nil
     }
-
-    /// Patroni does not renew the lock while it exits or demotes without the DCS, so its lock can expire after this time.
-    private var earlyHandoverDelay: Duration { settings.ttl - settings.loopWait }
 
     private func probeStorage(isolation: isolated any Actor) async {
         while true {
@@ -145,8 +140,9 @@ final class StalledShutdownMonitor {
             let end = await monitor.endOfWAL(by: now + settings.retryTimeout)
         else { return nil }
         var facts = CycleFacts()
+        var situation: Situation { Situation(observations.observation(of: .cluster(state)), ruleState.current, facts) }
         facts.peers = await factFetcher.peerStatuses()
-        let situation = Situation(observations.observation(of: .cluster(state)), ruleState.current, facts)
+        facts.storageOfPeers = await factFetcher.storage(of: situation.runningReplicas.map(\.name))
         return situation.hasSuccessor(withWALUpTo: end) ? end : nil
     }
 

@@ -68,8 +68,9 @@ final class SwitchoverCoordinator {
     /// Runs a checkpoint and, for a switchover of a primary, waits until a candidate has received it. A stalled candidate
     /// thus causes no write downtime.
     func prepare(for request: FailoverRequest, isolation: isolated any Actor = #isolation) async -> JobOutcome {
-        // The previous agent process can have begun the shutdown, and writes have then stopped already.
-        if await postmaster.isShuttingDown() {
+        // The previous agent process can have begun the shutdown. A server that still responds is in a smart shutdown, in
+        // which sessions continue to write.
+        if postgres.status.running == nil, await postmaster.isShuttingDown() {
             log.info("PostgreSQL is already shutting down")
             jobs.recordPreparedRequest(request)
             return .succeeded

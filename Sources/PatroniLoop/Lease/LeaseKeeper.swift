@@ -15,13 +15,15 @@ final class LeaseStatus {
     private let postgres: PostgresStateCache
     private let ruleState: RuleStateHolder
     private let agentID: String
+    private let leaseGuard: any LeaseGuard
     private let time: any TimeSource
 
     init(
         config: ActiveConfiguration, postgres: PostgresStateCache, ruleState: RuleStateHolder, agentID: String,
-        time: any TimeSource
+        leaseGuard: any LeaseGuard, time: any TimeSource
     ) {
         self.agentID = agentID
+        self.leaseGuard = leaseGuard
         self.config = config
         self.postgres = postgres
         self.ruleState = ruleState
@@ -62,12 +64,18 @@ final class LeaseStatus {
     /// Returns the deadline for a DCS request. It leaves a leader enough time to stop PostgreSQL before the lease expires.
     func dcsRequestDeadline() -> Moment {
         let regular = now + settings.retryTimeout
-        guard let expiry else { return regular }
+        guard let expiry else { return min(regular, deadlineBeforeInheritedFencing ?? regular) }
         // The lease has expired while the agent was frozen, so another member might be the leader.
         if expiry <= now { return postgres.status.isPrimary && !settings.isPaused ? now + .seconds(1) : regular }
         // Failsafe mode needs time to query the other members.
         let reserve: Duration = settings.isFailsafeModeEnabled ? min(.seconds(3), settings.ttl / 6) : .zero
         return min(regular, max(expiry - settings.shutdownMarginBeforeLeaseExpiry - reserve, now + .milliseconds(500)))
+    }
+
+    /// A restarted agent has no lease, but must stop PostgreSQL cleanly before the lease of its predecessor ends.
+    private var deadlineBeforeInheritedFencing: Moment? {
+        guard current.fencingDeadline == nil, let fencing = leaseGuard.fencerDeadline, now < fencing else { return nil }
+        return max(fencing - Timeouts.stopMarginBeforeLeaseExpiry, now + .milliseconds(500))
     }
 }
 

@@ -23,7 +23,7 @@ package protocol PostmasterControl: Sendable {
     /// Returns whether the server has stopped, or is in a fast shutdown with no process left that could commit. Such a
     /// server is allowed to outlive the lease. Call it only if the server is meant to stop.
     func isFenced() async -> Bool
-    /// Returns whether the postmaster has received a shutdown request and is still running. Its status is then "starting".
+    /// Returns whether the postmaster has received a shutdown request in any mode, and is still running.
     func isShuttingDown() async -> Bool
     /// Returns whether a primary has begun its shutdown, and has not reached the shutdown checkpoint.
     func isShutdownWaitingForSessions() async -> Bool

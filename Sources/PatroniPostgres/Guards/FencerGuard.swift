@@ -111,6 +111,8 @@ final class FencerGuard: Sendable {
         }
     }
 
+    var deadline: Moment? { state.withLock { $0.fencer?.deadline } }
+
     func expectSuspension(from moment: Moment?) { state.withLock { $0.fencer?.expectPostgresSuspended(from: moment) } }
 
     func takeSuspension() -> Bool { state.withLock { $0.fencer?.takeSuspension() ?? false } }

@@ -49,6 +49,7 @@ package struct LeaseGuards: LeaseGuard {
     package func setSuspensionDeadline(_ moment: Moment?) { fencer.expectSuspension(from: moment) }
     package func takeSuspension() -> Bool { fencer.takeSuspension() }
     package var hasFencer: Bool { fencer.unavailabilityReason == nil }
+    package var fencerDeadline: Moment? { fencer.deadline }
 
     package var promotionObstacle: String? {
         get async {

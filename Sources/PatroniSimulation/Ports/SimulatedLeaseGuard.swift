@@ -39,6 +39,11 @@ struct SimulatedLeaseGuard: LeaseGuard {
         return world.members[own.memberIndex].wasSuspendedByFencer
     }
 
+    var fencerDeadline: Moment? {
+        let member = world.members[world.agentProcesses[agentProcessID].memberIndex]
+        return hasFencer ? member.fencerDeadline.map(member.clock.localTime(atGlobal:)) : nil
+    }
+
     var hasFencer: Bool { world.plan.hasFencer }
     var promotionObstacle: String? { nil }
     func takeFencingEvent() -> FencingEvent? { nil }

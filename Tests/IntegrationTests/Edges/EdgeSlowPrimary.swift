@@ -67,7 +67,8 @@ extension IntegrationTests {
                 "chmod 755 \(folder) && printf %s \(Shell.quoted(stallLibrary)) | cc -shared -fPIC -o \(folder)/stall.so -x c -"
             )
             var options = ClusterOptions()
-            options.dynamic += settings
+            let names = settings.map { $0.prefix { $0 != ":" } }
+            options.dynamic = options.dynamic.filter { !names.contains($0.prefix { $0 != ":" }) } + settings
             options.postgres = postgres
             options.environment = ["LD_PRELOAD": "\(folder)/stall.so", "STALL": "\(folder)/pattern"]
             try await TestCluster.with(.etcd3, members: [lab.ours, lab.ours], options: options) { cluster in
@@ -122,6 +123,35 @@ extension IntegrationTests {
                 try await pair.endStall()
                 try await pair.cluster.waitForStreaming(pair.primary)
                 #expect(await !pair.primary.logged("received immediate shutdown"))
+            }
+        }
+
+        /// With sealed failover, only the fencer has the end of the previous agent's lease.
+        @Test func `an agent that restarts in a DCS outage stops the primary before the fencer does`() async throws {
+            try await Self.withPair(["synchronous_mode: true", "retry_timeout: 9"]) { pair in
+                pair.primary.agent?.send(SIGKILL)
+                pair.cluster.etcd?.daemon.send(SIGSTOP)
+                try await pair.expectPrimarySurvives(for: .seconds(5))
+                try pair.primary.start()
+                try await eventually("the read-only start", within: .seconds(60)) {
+                    try await pair.primary.sql("SELECT pg_is_in_recovery()") == "t" ? true : nil
+                }
+                #expect(await !pair.primary.logged("database system was interrupted"))
+                pair.cluster.etcd?.daemon.send(SIGCONT)
+                try await pair.cluster.waitForLeader(within: .seconds(60))
+            }
+        }
+
+        @Test func `a switchover during a smart shutdown waits for its candidate`() async throws {
+            try await Self.withPair { pair in
+                let receiver = try #require(Int32(await pair.replica.sql("SELECT pid FROM pg_stat_wal_receiver")))
+                kill(receiver, SIGSTOP)
+                defer { kill(receiver, SIGCONT) }
+                try await pair.primary.sql("INSERT INTO t VALUES (1)")
+                kill(try #require(pair.postmaster), SIGTERM)
+                _ = try await pair.replica.control("switchover --force")
+                #expect(await pair.primary.logged("cancelling the switchover"))
+                #expect(await !pair.primary.logged("received fast shutdown"))
             }
         }
 

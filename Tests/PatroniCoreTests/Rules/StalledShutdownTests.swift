@@ -34,6 +34,19 @@ import Testing
         #expect(!hasSuccessor(.silent("beta"), .silent("gamma")))
     }
 
+    @Test func `the lock is released before the checkpoint only if the winner can commit`() {
+        func hasSuccessor(_ observation: Observation, gamma: PeerStatus, storage: [MemberName: Bool] = [:]) -> Bool {
+            var facts = CycleFacts()
+            (facts.peers, facts.storageOfPeers) = ([.standby("beta", at: 200), gamma], storage)
+            return Situation(observation, RuleState(), facts).hasSuccessor(withWALUpTo: LSN(200))
+        }
+        let strict = NotAnsweringTests.synchronous.settings { $0.isSynchronousModeStrict = true }
+        #expect(hasSuccessor(strict, gamma: .standby("gamma")))
+        #expect(!hasSuccessor(strict, gamma: .silent("gamma")))
+        #expect(hasSuccessor(NotAnsweringTests.synchronous, gamma: .silent("gamma")))
+        #expect(!hasSuccessor(NotAnsweringTests.synchronous, gamma: .silent("gamma"), storage: ["beta": false]))
+    }
+
     @Test func `a replica that lags too far to be elected is not a successor`() {
         #expect(!Self.isAbandoned(Self.exiting.cluster { $0.status.leaderLSN = LSN(1 << 30) }))
     }
