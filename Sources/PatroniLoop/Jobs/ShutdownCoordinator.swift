@@ -147,11 +147,7 @@ final class ShutdownCoordinator {
         var hasFinalLSN = false
         var isDCSUnresponsive = false
         var monitoring: Task<Bool, Never>?
-        var handoverWait: Task<Void, Never>?
-        defer {
-            monitoring?.cancel()
-            handoverWait?.cancel()
-        }
+        defer { monitoring?.cancel() }
         while true {
             let step = shutdown.nextStep()
             let start = now
@@ -165,13 +161,7 @@ final class ShutdownCoordinator {
                     await citusWorker.pauseClients()
                 }
                 beginFastShutdown(after: observation, reportingTo: stopResult)
-                if wasLeader {
-                    monitoring = superviseLeaderShutdown(stopResult)
-                    handoverWait = Task {
-                        let end = await stalledShutdown.waitForEarlyHandover(during: stopResult, isolation: isolation)
-                        if let end { earlyHandover.resolve(end) }
-                    }
-                }
+                if wasLeader { monitoring = superviseLeaderShutdown(stopResult, earlyHandover) }
                 event = .stopRequested
             case .waitForCheckpointOrExit(let timeout):
                 event = await waitForShutdownCheckpointOrExit(
@@ -179,7 +169,6 @@ final class ShutdownCoordinator {
                 switch event {
                 case .checkpointWritten, .successorHasAllWAL:
                     hasFinalLSN = true
-                    handoverWait?.cancel()
                     leaseKeeper.record(.writesStopped)
                 case .serverStopped:
                     monitoring?.cancel()
@@ -236,10 +225,16 @@ final class ShutdownCoordinator {
     }
 
     /// Returns the task of ``StalledShutdownMonitor/start(isolation:)``.
-    private func superviseLeaderShutdown(_ result: StopResult, isolation: isolated any Actor = #isolation)
-        -> Task<Bool, Never>
-    {
+    private func superviseLeaderShutdown(
+        _ result: StopResult, _ earlyHandover: PendingValue<LSN>, isolation: isolated any Actor = #isolation
+    ) -> Task<Bool, Never> {
         let monitoring = stalledShutdown.start()
+        Task {
+            guard let end = await stalledShutdown.waitForEarlyHandover(during: result, isolation: isolation) else {
+                return
+            }
+            earlyHandover.resolve(end)
+        }
         _ = fence.start(result, notBefore: now)
         // A killed process does not exit while it is blocked on storage.
         Task { if await monitoring.value { result.resolve(.success(())) } }

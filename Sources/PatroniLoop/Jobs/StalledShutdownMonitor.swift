@@ -96,7 +96,7 @@ final class StalledShutdownMonitor {
                 let heldSince, now - heldSince >= settings.ttl - settings.loopWait,
                 let end = await endOfWALThatSuccessorHas(isolation: isolation), stop.resolvedValue == nil
             else { continue }
-            log.warning("releasing the leader lock before the slow shutdown checkpoint, because a replica has all WAL")
+            log.warning("releasing the leader lock during a slow shutdown, because a replica has all WAL")
             return end
         } while await stop.value(by: now + Self.interval, time: time) == nil && !Task.isCancelled
         return nil
