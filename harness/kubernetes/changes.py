@@ -238,17 +238,19 @@ def two_members(_cluster: Cluster, release: Release) -> None:
             release.wait_for_rollout()
 
 
-def pooler_mode(_cluster: Cluster, release: Release) -> None:
+def pooler_mode(cluster: Cluster, release: Release) -> None:
     def wait_for_pooler_pods(count: int) -> None:
         release.space.wait(f'the Deployment has {count} pods',
                            lambda: len(release.space.get('pods', '-l', 'app.kubernetes.io/name=patroni-pooler')['items']) == count)
 
     def change_on_delete(mode: str, *pruned: str) -> None:
         with costing_only_switchovers(release, f'OnDelete, offline apply of {mode}', 0):
-            release.apply_offline(pooler_values(mode) | {'updateStrategy': 'OnDelete'})
-            release.space.kubectl('delete', '--wait=false', *pruned)
-            # This exceeds the default grace period of a pod.
-            time.sleep(40)
+            with cluster.hiding_from_dns(f'{NAME}-sidecars'):
+                release.apply_offline(pooler_values(mode) | {'updateStrategy': 'OnDelete'})
+                release.space.kubectl('delete', '--wait=false', *pruned)
+                time.sleep(20)
+            # The total exceeds the default grace period of a pod, and the time for which a pooler tolerates failed lookups.
+            time.sleep(30)
         with costing_only_switchovers(release, 'OnDelete, the pods restart', 1):
             release.space.run(ROOT / 'deploy/kubernetes/roll', '-n', release.space.name, NAME)
             release.wait_for_rollout()

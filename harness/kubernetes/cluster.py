@@ -183,6 +183,20 @@ class Cluster:
         self._wait(lambda: self.kubectl('wait', f'--for=jsonpath={{.endpoints[?(@.addresses[0]=="{address}")].conditions.ready}}=true',
                                         '--timeout=5s', 'endpointslice/kubernetes'))
 
+    @contextlib.contextmanager
+    def hiding_from_dns(self, service: str) -> Iterator[None]:
+        """Answer that this Service does not exist, as a DNS cache does for a while after the Service has been created."""
+        def hide(text: str) -> None:
+            (self.directory / 'hidden-names').write_text(text)
+            # The DNS server reloads its names after a change of any EndpointSlice.
+            self.kubectl('annotate', '--overwrite', 'endpointslice/kubernetes', f'example.com/reload={uuid.uuid4()}')
+
+        hide(f' {service}.\n')
+        try:
+            yield
+        finally:
+            hide('')
+
     def power_off(self, name: str) -> None:
         """Kill a node or an API server's host. Its peers receive no FIN, RST or ICMP message. The page cache is not lost."""
         host = Host(self.directory, name)

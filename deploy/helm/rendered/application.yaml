@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 16b11300416cbb49
+# Rendered by scripts/render-charts from chart ebdd8858d6909a01
 ---
 # Source: patroni/templates/pgbouncer.yaml
 apiVersion: networking.k8s.io/v1
@@ -456,7 +456,17 @@ spec:
               command:
               - sh
               - -c
-              - while getent hosts "$0" | grep -qF .svc. && ! pg_isready -q -h "$0" -p 6432 -U pgbouncer -d pgbouncer; do sleep 1; done
+              - |
+                failed_lookups=0
+                while [ $failed_lookups -lt 35 ]; do
+                  if getent hosts "$0" | grep -qF .svc.; then
+                    pg_isready -q -h "$0" -p 6432 -U pgbouncer -d pgbouncer && break
+                    failed_lookups=0
+                  else
+                    failed_lookups=$((failed_lookups + 1))
+                  fi
+                  sleep 1
+                done
               - 'demo-sidecars'
         securityContext:
           allowPrivilegeEscalation: false

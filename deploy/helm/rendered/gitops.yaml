@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 16b11300416cbb49
+# Rendered by scripts/render-charts from chart ebdd8858d6909a01
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 16b11300416cbb49
+# Rendered by scripts/render-charts from chart ebdd8858d6909a01
 ---
 # Source: patroni/templates/policies.yaml
 apiVersion: networking.k8s.io/v1

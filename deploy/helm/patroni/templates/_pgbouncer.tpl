@@ -46,13 +46,24 @@ pgbouncer.ini: |
   {{- /* After SIGTERM, one open transaction blocks the other clients, so PgBouncer is killed long before the grace period ends. */}}
   command: [timeout, --foreground, --kill-after=30, '0', run-pgbouncer]
   {{- /* A Service without a ready pod routes to its terminating pods. The pattern excludes a wildcard in another search domain. */}}
+  {{- /* One failed lookup does not prove that the mode is unchanged, because cluster DNS caches a missing name for up to 30 s. */}}
   lifecycle:
     preStop:
       exec:
         command:
         - sh
         - -c
-        - while getent hosts "$0" | grep -qF .svc. && ! pg_isready -q -h "$0" -p 6432 -U pgbouncer -d pgbouncer; do sleep 1; done
+        - |
+          failed_lookups=0
+          while [ $failed_lookups -lt 35 ]; do
+            if getent hosts "$0" | grep -qF .svc.; then
+              pg_isready -q -h "$0" -p 6432 -U pgbouncer -d pgbouncer && break
+              failed_lookups=0
+            else
+              failed_lookups=$((failed_lookups + 1))
+            fi
+            sleep 1
+          done
         - '{{ include "patroni.scope" . }}-sidecars'
   {{- else }}
   command: [run-pgbouncer]
