@@ -14,8 +14,10 @@ import Testing
 @testable import PatroniPostgres
 
 @Suite(.fewAtATime) struct SnapshotWaitTests {
-    @Test func `a crashed primary that waits for a snapshot without an upstream is promoted`() async throws {
-        try await withWaitingServer { member, database in
+    @Test(arguments: [true, false])
+    func `a crashed primary that waits for a snapshot without an upstream is promoted`(updatesTitles: Bool) async throws
+    {
+        try await withWaitingServer(updatesTitles: updatesTitles) { member, database in
             let reservation = TimelineIDReservation(currentTimeline: Timeline(1), in: nil)
             try await database.server.postmaster.promote(reservation, by: soon(60)) {}
             #expect(try await member.value("SELECT string_agg(id::text, ',') FROM t") == "1")
@@ -75,10 +77,13 @@ import Testing
         }
     }
 
-    private func withWaitingServer(_ body: (TestMember, LocalDatabase) async throws -> Void) async throws {
+    private func withWaitingServer(
+        updatesTitles: Bool = true, _ body: (TestMember, LocalDatabase) async throws -> Void
+    ) async throws {
         let member = try TestMember("only")
         try await withMembers(member) {
             try await member.bootstrap()
+            try await member.value("ALTER SYSTEM SET update_process_title = \(updatesTitles)")
             try await member.value("CREATE TABLE t (id int)")
             let batch = try await SQLConnection.openAsApplication(member.superuser, by: soon())
             let savepoints = String(repeating: "SAVEPOINT s; INSERT INTO t VALUES (0);", count: 70)

@@ -169,7 +169,7 @@ final class ShutdownCoordinator {
                 switch event {
                 case .checkpointWritten, .successorHasAllWAL:
                     hasFinalLSN = true
-                    leaseKeeper.record(.writesStopped)
+                    recordEndOfWrites(isExitingLeader: wasLeader && observation.isAgentShuttingDown)
                 case .serverStopped:
                     monitoring?.cancel()
                     if await monitoring?.value == true { return .stopped }
@@ -201,6 +201,14 @@ final class ShutdownCoordinator {
             record.append(ShutdownRecord.Step(step, event, began: start, took: now - start))
             shutdown.record(event)
         }
+    }
+
+    private func recordEndOfWrites(isExitingLeader: Bool, isolation: isolated any Actor = #isolation) {
+        leaseKeeper.record(.writesStopped)
+        guard isExitingLeader else { return }
+        // The successor queries this member, which must not wait for a postmaster that has stopped accepting connections.
+        memberStatus.recordShutdownInProgress()
+        board.publishSnapshot()
     }
 
     private func releaseLock(

@@ -64,7 +64,9 @@ final class SnapshotWaitProbe {
         if observedPID != postmaster.pid { (observedPID, firstSeen, hasReachedEndOfWAL) = (postmaster.pid, [:], false) }
         let processes = await postmaster.children()
         let isStreaming = processes.contains { $0.isWALReceiver && $0.sentLSN != nil }
-        if !hasReachedEndOfWAL, let wait = isStreaming ? .newWAL : await Self.wait(among: processes) {
+        if !hasReachedEndOfWAL, let wait = isStreaming ? .newWAL : await Self.wait(among: processes),
+            await hasBegunReplay(processes, by: deadline)
+        {
             let since = firstSeen[wait] ?? time.now
             firstSeen[wait] = since
             hasReachedEndOfWAL = observedPID == postmaster.pid && time.now - since >= wait.minimumDuration
@@ -91,6 +93,16 @@ final class SnapshotWaitProbe {
         }
         guard let start else { return nil }
         return (start, await Self.wait(among: processes) == .newWAL)
+    }
+
+    /// Before the replay, the startup process syncs the data directory, and `pg_control` still describes the previous run.
+    /// The modification times are the evidence if `update_process_title` is off.
+    private func hasBegunReplay(_ processes: [ServerProcess], by deadline: Moment) async -> Bool {
+        if processes.contains(where: { $0.fileBeingReplayed != nil }) { return true }
+        return await offPool(by: deadline, time: time) { [directory = instance.settings.dataDirectory] in
+            guard let control = FileStamp(directory.appending("global/pg_control")) else { return false }
+            return FileStamp(directory.appending("postmaster.opts"))?.isNewer(than: control) != true
+        } ?? false
     }
 
     /// Returns nil if the startup process is computing or waiting for the disk.

@@ -1,91 +1,12 @@
 // A primary that is slow or pauses is given up only for a successor that can do better.
 
 import Glibc
+import PatroniSupport
 import TestSupport
 import Testing
 
 extension IntegrationTests {
     @Suite("Slow primaries", .edge) struct EdgeSlowPrimary {
-        /// Blocks each sync of a file for as long as its path matches the pattern in the file `STALL`.
-        private static let stallLibrary = """
-            #include <fnmatch.h>
-            #include <stdio.h>
-            #include <stdlib.h>
-            #include <unistd.h>
-            int fsync(int fd) {
-                char link[64], path[1024] = "", pattern[1024];
-                snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
-                if (readlink(link, path, sizeof path - 1) < 0) return 0;
-                for (FILE *file; (file = fopen(getenv("STALL"), "re")); usleep(50000)) {
-                    int matches = fscanf(file, "%1023s", pattern) == 1 && fnmatch(pattern, path, 0) == 0;
-                    fclose(file);
-                    if (!matches) break;
-                }
-                return 0;
-            }
-            int fdatasync(int fd) { return fsync(fd); }
-            """
-
-        private struct Pair {
-            let cluster: TestCluster
-            let stallFile: String
-            let postmaster: Int32?
-            var primary: TestMember { cluster.members[0] }
-            var replica: TestMember { cluster.members[1] }
-
-            func stall(_ pattern: String) async throws { try await Shell.check("echo '\(pattern)' > \(stallFile)") }
-            func endStall() async throws { try await Shell.check("rm \(stallFile)") }
-
-            func expectPrimarySurvives(for duration: Duration) async throws {
-                try await steadily("the primary keeps running", for: duration, every: .seconds(1)) {
-                    await primary.postmasterPID() == postmaster
-                }
-            }
-
-            /// Stops the agents, their fencers and their servers, as a pause of the hosts does.
-            func pause(_ members: [TestMember], for duration: Duration) async throws {
-                var (fencers, others) = ([Int32](), [Int32]())
-                for member in members {
-                    let found = try await Shell.check("pgrep -f '^patroni: fencer for \(member.dataDirectory)/'")
-                    fencers += found.split(whereSeparator: \.isNewline).compactMap { Int32($0) }
-                    member.agent?.send(SIGSTOP)
-                    others += try await member.freezePostgres()
-                }
-                for pid in fencers { kill(pid, SIGSTOP) }
-                try await Task.sleep(for: duration)
-                for pid in others + fencers { kill(pid, SIGCONT) }
-                for member in members { member.agent?.send(SIGCONT) }
-            }
-        }
-
-        private static func withPair(
-            _ settings: [String] = [], postgres: [String] = [], _ body: (Pair) async throws -> Void
-        ) async throws {
-            let lab = try await Lab.shared.value
-            let folder = try await Shell.check("mktemp -d \(lab.folder)/stall.XXXXXX")
-            try await Shell.check(
-                "chmod 755 \(folder) && printf %s \(Shell.quoted(stallLibrary)) | cc -shared -fPIC -o \(folder)/stall.so -x c -"
-            )
-            var options = ClusterOptions()
-            let names = settings.map { $0.prefix { $0 != ":" } }
-            options.dynamic = options.dynamic.filter { !names.contains($0.prefix { $0 != ":" }) } + settings
-            options.postgres = postgres
-            options.environment = ["LD_PRELOAD": "\(folder)/stall.so", "STALL": "\(folder)/pattern"]
-            try await TestCluster.with(.etcd3, members: [lab.ours, lab.ours], options: options) { cluster in
-                try await cluster.write("CREATE TABLE t (id int)")
-                try await eventually("the synchronous standby") {
-                    try await cluster.key("sync").contains(cluster.members[1].name)
-                        || !settings.contains("synchronous_mode: true") ? true : nil
-                }
-                // The standby can take over once a heartbeat has announced `/sync`.
-                try await Task.sleep(for: .seconds(3))
-                try await body(
-                    Pair(
-                        cluster: cluster, stallFile: "\(folder)/pattern",
-                        postmaster: await cluster.members[0].postmasterPID()))
-            }
-        }
-
         /// The postmaster syncs its PID file before it signals any child.
         @Test(arguments: ["base/*", "postmaster.pid"])
         func `a slow shutdown outlasts the lease during a DCS outage`(slowFiles: String) async throws {
@@ -282,6 +203,32 @@ extension IntegrationTests {
                 try await pair.stall("\(pair.primary.dataDirectory)/pg_wal/*")
                 try await pair.cluster.waitForLeader(otherThan: pair.primary, within: .seconds(40))
                 try await pair.endStall()
+            }
+        }
+
+        @Test func `an exiting leader reports the state stopping to its successor`() async throws {
+            try await Self.withPair { pair in
+                try await pair.primary.sql("INSERT INTO t VALUES (1)")
+                try await pair.stall("\(pair.primary.dataDirectory)/base/*")
+                pair.primary.agent?.send(SIGTERM)
+                try await pair.cluster.waitForLeader(otherThan: pair.primary, within: .seconds(60))
+                #expect(try await pair.primary.rest("GET", "/patroni").json["state"]?.string == "stopping")
+                try await pair.endStall()
+            }
+        }
+
+        @Test func `a replica that is syncing its data directory after a crash is not a candidate`() async throws {
+            try await Self.withPair { pair in
+                try await pair.stall("\(pair.replica.dataDirectory)/base/*")
+                kill(try #require(await pair.replica.postmasterPID()), SIGQUIT)
+                try await eventually("the crash recovery", within: .seconds(40)) {
+                    await pair.replica.logged("interrupted while in recovery") ? true : nil
+                }
+                try await steadily("the replica reports no LSN", for: .seconds(10), every: .seconds(1)) {
+                    try await pair.replica.rest("GET", "/patroni").json["xlog"] == nil
+                }
+                try await pair.endStall()
+                try await pair.cluster.waitForStreaming(pair.replica)
             }
         }
 
