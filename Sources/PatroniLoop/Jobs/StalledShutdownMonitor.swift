@@ -118,17 +118,16 @@ final class StalledShutdownMonitor {
             return nil
         }
         let observation = observations.observation(of: .cluster(state))
-        var facts = CycleFacts()
-        var situation: Situation { Situation(observation, ruleState.current, facts) }
-        if situation.isFailoverToOtherMemberRequested, state.failover != earlierRequest {
+        if Situation(observation, ruleState.current, CycleFacts()).isFailoverToOtherMemberRequested,
+            state.failover != earlierRequest
+        {
             return "a manual failover has been requested"
         }
         // No HA cycle observes PostgreSQL while the agent exits.
         if observation.isAgentShuttingDown, await !postmaster.isFenced() { await postgresObserver.refresh() }
-        guard hasStorageStalled || isServerUnresponsive else { return nil }
-        facts.peers = await factFetcher.peerStatuses()
-        facts.storageOfPeers = await factFetcher.storage(of: situation.runningReplicas.map(\.name))
-        guard situation.shouldAbandonStalledShutdown else { return nil }
+        guard hasStorageStalled || isServerUnresponsive,
+            await situationWithPeers(observation, isolation: isolation).shouldAbandonStalledShutdown
+        else { return nil }
         if hasStorageStalled { return "the storage has completed no write for ttl, and another member can take over" }
         return await isServerHung() ? "PostgreSQL shows no activity, and another member can take over" : nil
     }
@@ -139,11 +138,17 @@ final class StalledShutdownMonitor {
             let state = try? await dcs.readCluster(by: now + Self.interval), state.leaderName == me,
             let end = await monitor.endOfWAL(by: now + settings.retryTimeout)
         else { return nil }
+        let situation = await situationWithPeers(observations.observation(of: .cluster(state)), isolation: isolation)
+        return situation.hasSuccessor(withWALUpTo: end) ? end : nil
+    }
+
+    /// Queries the status of the other members, and the storage of the running replicas.
+    private func situationWithPeers(_ observation: Observation, isolation: isolated any Actor) async -> Situation {
         var facts = CycleFacts()
-        var situation: Situation { Situation(observations.observation(of: .cluster(state)), ruleState.current, facts) }
+        var situation: Situation { Situation(observation, ruleState.current, facts) }
         facts.peers = await factFetcher.peerStatuses()
         facts.storageOfPeers = await factFetcher.storage(of: situation.runningReplicas.map(\.name))
-        return situation.hasSuccessor(withWALUpTo: end) ? end : nil
+        return situation
     }
 
     private var isServerUnresponsive: Bool {
