@@ -83,8 +83,10 @@ final class SwitchoverCoordinator {
         let hasWrittenRecord = await checkpointer.checkpointBeforeStop {
             isRequested() && (request.isSwitchover || time.now < failoverDeadline)
         }
-        if request.isSwitchover, ruleState.role == .primary, let state = cluster.lastKnown {
-            guard let position else { return await cancel(request, because: "PostgreSQL is not running on the leader") }
+        // A leader that has not been promoted yet can also have commits that no other member has.
+        let mightHaveOwnCommits = ruleState.role == .primary || !config.settings.isStandbyCluster
+        if request.isSwitchover, mightHaveOwnCommits, let state = cluster.lastKnown {
+            guard let position else { return await cancel(request, because: "the leader is not running as a primary") }
             // The checkpoint record shows whether a candidate of an idle primary still receives WAL.
             let obstacle = await handover.waitForCandidate(
                 in: state, toReach: hasWrittenRecord ? LSN(position.rawValue + 1) : position,

@@ -4,6 +4,7 @@
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
+import PatroniWAL
 import SystemPackage
 
 /// The reason why the control data could not be read.
@@ -71,15 +72,19 @@ package struct ControlDataReader: Sendable {
     private static func readBlocking(_ directory: FilePath) -> Result<ControlData, ControlFile.ParseError> {
         do throws(FileError) {
             let found = ControlFile.parse(try FileReading.bytes(directory.appending("global/pg_control"), limit: 16384))
-            return found.map { correctingUnstartedCopy($0, in: directory) }
+            return found.map { correctingState(of: $0, in: directory) }
         } catch {
             return .failure(.file(error.description))
         }
     }
 
-    /// The control file of a copy that has never been started still shows the state of the source server. That applies to
-    /// a base backup, and to a replica that has linked its files into an upgraded cluster. This call blocks.
-    private static func correctingUnstartedCopy(_ control: ControlData, in directory: FilePath) -> ControlData {
+    /// Corrects the states that do not describe the data. This call blocks.
+    ///
+    /// - A copy that has never been started still shows the state of the source server. That applies to a base backup, and
+    ///   to a replica that has linked its files into an upgraded cluster.
+    /// - A fast shutdown during a primary's crash recovery leaves "shut down in recovery", without a minimum recovery point.
+    ///   pg_rewind accepts that state, and ignores all changes after the last checkpoint.
+    private static func correctingState(of control: ControlData, in directory: FilePath) -> ControlData {
         func has(_ name: String) -> Bool { FileReading.exists(directory.appending(name)) }
         var copy = control
         if control.state == .inProduction, has("backup_label"), !has("postmaster.pid") {
@@ -89,8 +94,21 @@ package struct ControlDataReader: Sendable {
         {
             copy.state = .shutDownInRecovery
             (copy.minimumRecoveryEnd, copy.minimumRecoveryTimeline) = (control.checkpoint, control.timeline)
+        } else if control.state == .shutDownInRecovery, control.minimumRecoveryEnd ?? .zero == .zero,
+            !has("backup_label"), hasWALAfterCheckpoint(control, in: directory)
+        {
+            copy.state = .inCrashRecovery
         }
         return copy
+    }
+
+    /// Reads at most two WAL records. This call blocks.
+    private static func hasWALAfterCheckpoint(_ control: ControlData, in directory: FilePath) -> Bool {
+        guard let checkpoint = control.checkpoint, let timeline = control.timeline,
+            let wal = try? WALDirectory(directory.appending("pg_wal"), timelines: [timeline])
+        else { return false }
+        var reader = WALReader(wal.header, wal, from: checkpoint)
+        return reader.next() != nil && reader.next() != nil
     }
 
     /// Returns all labels and values that pg_controldata prints, in order (HA-082).
@@ -125,7 +143,7 @@ package struct ControlDataReader: Sendable {
                 "could not parse the output of pg_controldata: missing system identifier or unknown cluster state")
         }
         let directory = dataDirectory
-        guard let corrected = await offPool(by: deadline, { Self.correctingUnstartedCopy(data, in: directory) }) else {
+        guard let corrected = await offPool(by: deadline, { Self.correctingState(of: data, in: directory) }) else {
             throw ControlDataError("timed out reading data directory \"\(dataDirectory)\"")
         }
         return corrected
