@@ -256,7 +256,10 @@ package struct Rewind: Sendable {
         if let problem = await rewindSourceProblem(with: leader, by: queryDeadline) { return .postponed(problem) }
         // Run crash recovery first if the server was not shut down cleanly. pg_rewind would do that itself, but it
         // fails on a crashed replica, because single-user mode does not support standby mode (HA-243).
-        if (try? await controlDataReader.read(by: queryDeadline))?.state.isUnclean == true,
+        // Without a checkpoint on the newest timeline, the server might have crashed after its promotion. If it was then
+        // stopped during recovery, its data files have changes after the minimum recovery point, which pg_rewind ignores.
+        if let control = try? await controlDataReader.read(by: queryDeadline),
+            control.state.isUnclean || control.newestTimeline != control.timeline,
             let problem = await recoverInSingleUserMode(by: deadline)
         {
             if JobToken.current.isCancelled || Task.isCancelled { return .cancelled }
