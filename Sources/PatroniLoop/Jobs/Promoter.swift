@@ -243,7 +243,7 @@ final class Promoter {
     /// read, the method reads the DCS again and retries.
     private func reserveNextTimelineID() async -> Promotion.Event {
         var skipsForOtherSite = false
-        if ruleState.role == .standbyLeader {
+        if ruleState.role == .standbyLeader || cluster.wasLastLedByStandby {
             skipsForOtherSite = await archiver.canSkipTimelines(by: now + .seconds(2))
         }
         var state = cluster.current

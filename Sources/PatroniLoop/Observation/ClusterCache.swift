@@ -10,6 +10,9 @@ final class ClusterCache {
     private(set) var current: Cluster?
     /// The most recent state that had a leader. It is kept during DCS outages.
     private(set) var lastWithLeader: Cluster?
+    /// Whether a read has shown a standby leader, and no later read has shown a primary as the leader. After a restart,
+    /// the member key of the previous agent process counts.
+    private(set) var wasLastLedByStandby = false
     /// When the DCS last responded to a read or, while the agent shuts down, to a renewal of the leader lock.
     private(set) var lastContactAt: WallTime?
     /// Tracks the newest DCS key versions that this member has read or written, to detect a DCS that has lost changes.
@@ -36,6 +39,8 @@ final class ClusterCache {
     func recordRead(_ cluster: Cluster, at time: WallTime) {
         current = cluster
         lastContactAt = time
+        if cluster.members.contains(where: { $0.role == .standbyLeader }) { wasLastLedByStandby = true }
+        if cluster.leaderMember?.role == .primary { wasLastLedByStandby = false }
         if !cluster.isLeaderLockFree {
             lastWithLeader = cluster
         } else if let identifier = cluster.systemIdentifier,
