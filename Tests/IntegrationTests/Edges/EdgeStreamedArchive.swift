@@ -55,6 +55,38 @@ extension IntegrationTests {
             }
         }
 
+        @Test(arguments: [true, false])
+        func `a standby cluster skips IDs even if its leader fails before the promotion`(returns: Bool) async throws {
+            let ours = try await Lab.shared.value.ours
+            try await TestCluster.with(.etcd3, members: [ours]) { first in
+                var options = ClusterOptions()
+                (options.scope, options.prefix, options.etcd) = ("robin", "robin", first.etcd)
+                options.dynamic.append("standby_cluster: {host: 127.0.0.1, port: \(first.members[0].postgresPort)}")
+                let second = try await TestCluster.prepare(.etcd3, members: [ours, ours], options: options)
+                try await second.run { second in
+                    let (leader, replica) = (second.members[0], second.members[1])
+                    try leader.start()
+                    try await eventually("a standby leader") { try await leader.status(of: "/standby-leader") == 200 }
+                    try replica.start()
+                    try await eventually("the replica streams", within: .seconds(60)) {
+                        try await second.view().contains { $0.name == replica.name && $0.state == "streaming" }
+                    }
+                    try await leader.killNode()
+                    #expect(try await replica.control("edit-config -s standby_cluster=null --force").succeeded)
+                    if returns { try leader.start() }
+                    let primary = try await second.waitForLeader()
+                    #expect(primary.name == (returns ? leader : replica).name)
+                    #expect(try await primary.timeline() == 12)
+
+                    guard returns else { return }
+                    try await second.waitForStreaming(replica)
+                    #expect(try await leader.control("switchover --candidate \(replica.name) --force").succeeded)
+                    #expect(try await second.waitForLeader(otherThan: leader).timeline() == 13)
+                }
+                try await Janitor.release(second.folder)
+            }
+        }
+
         @Test func `a gap is reported until the operator confirms the repair`() async throws {
             let ours = try await Lab.shared.value.ours
             try await TestCluster.with(.etcd3, members: [ours, ours]) { cluster in
