@@ -67,6 +67,10 @@ class ClusterTests(unittest.TestCase):
         )
         shutil.rmtree(results)
 
+    def test_the_unfenced_seed_is_asynchronous_and_fast(self):
+        setup = Plan.draw(UNFENCED_SEED, 0).setup
+        self.assertEqual((setup.is_synchronous, setup.is_slow, setup.uses_rewind), (False, False, True))
+
     def test_fixed_faults_do_not_recur(self):
         directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
         for plan in (LATE_CLONE, STALLED_RELOAD, HUNG_SHUTDOWN):

@@ -39,6 +39,7 @@ class Slowness:
     """The seconds that each step takes on every member, from the end of the bootstrap on.
 
     WAL reaches the last member `lag` to twice `lag` seconds late. With asynchronous replication, so does the WAL that it sends.
+    `first_checkpoint` is the checkpoint that follows a promotion.
     """
 
     shutdown_checkpoint: int = 0
@@ -46,15 +47,18 @@ class Slowness:
     lag: int = 0
     archive: str = ''
     archive_call: int = 0
+    first_checkpoint: int = 0
 
     @property
     def restart_time(self) -> int:
         """The additional seconds for the slowest way to stop a server and to bring it back."""
-        return self.shutdown_checkpoint + self.crash_recovery + 2 * self.lag + ARCHIVE_CALLS * self.archive_call
+        checkpoints = self.first_checkpoint + self.shutdown_checkpoint
+        return checkpoints + self.crash_recovery + 2 * self.lag + ARCHIVE_CALLS * self.archive_call
 
     def __str__(self) -> str:
         steps = {
             'shutdown checkpoint': self.shutdown_checkpoint,
+            'first checkpoint': self.first_checkpoint,
             'crash recovery': self.crash_recovery,
             'lag': self.lag,
             f'{self.archive} archive': self.archive_call,
@@ -67,7 +71,7 @@ class Setup:
     """`settings` is the dynamic configuration without its `postgresql` section.
 
     `removes_data_directory` turns on both `remove_data_directory_*` settings. `has_disk_limits` adds the WAL reserve and the
-    limit for slots, as `patroni init` does.
+    limit for slots, as `patroni init` does. `has_fast_archive` adds a WAL archive that is not slow.
     """
 
     members: tuple[MemberSetup, ...]
@@ -87,6 +91,18 @@ class Setup:
     has_standby_cluster: bool = False
     uses_newest_pgbackrest: bool = False
     slowness: Slowness = Slowness()
+    uses_rewind: bool = True
+    has_fast_archive: bool = False
+    shared_buffers: str = '16MB'
+
+    @property
+    def is_slow(self) -> bool:
+        return self.slowness != Slowness()
+
+    @property
+    def uses_archive(self) -> bool:
+        """Whether the members share a WAL archive without pgBackRest."""
+        return self.has_fast_archive or bool(self.slowness.archive)
 
     @property
     def standby_members(self) -> tuple[MemberSetup, ...]:
@@ -151,7 +167,7 @@ class Setup:
 
         An archive without pgBackRest cannot hold the WAL of two databases.
         """
-        lacks_backup_tool = (self.has_backups and not self.uses_newest_pgbackrest) or self.slowness.archive
+        lacks_backup_tool = (self.has_backups and not self.uses_newest_pgbackrest) or self.uses_archive
         return not (self.uses_newest_postgres or self.is_mixed or self.has_standby_cluster or lacks_backup_tool)
 
     def with_programs(self, available: set[str]) -> Setup:
@@ -211,6 +227,9 @@ class Setup:
             f'Kubernetes {self.kubernetes_objects}': self.dcs == 'kubernetes',
             'newest PostgreSQL': self.uses_newest_postgres,
             'slots': self.uses_slots,
+            'pg_rewind': self.uses_rewind,
+            'fast archive': self.has_fast_archive,
+            f'shared_buffers {self.shared_buffers}': True,
             'consumer': self.has_consumer,
             'tablespace': self.has_tablespace,
             'linked pg_wal': self.has_linked_wal,
@@ -225,7 +244,7 @@ class Setup:
                 ', '.join(members),
                 ' '.join(f'{name}={value}' for name, value in self.settings.items() if value),
                 ', '.join([*(name for name, is_on in features.items() if is_on), f'standby delay {self.standby_delay}']),
-                *([str(self.slowness)] if self.slowness != Slowness() else []),
+                *([str(self.slowness)] if self.is_slow else []),
             ]
         )
 
@@ -287,20 +306,29 @@ def draw_setup(seed: int) -> Setup:
     if mode and chance(0.4):
         settings['primary_stop_timeout'] = 15
     # Separate generators keep the other features of a seed independent of these.
-    if not is_mixed:
-        setup = _simplify(setup, random.Random(f'defaults {seed}'))
+    setup = _simplify(setup, random.Random(f'defaults {seed}'))
     if not is_mixed and not has_sites:
         setup = _vary_topology(setup, generator)
-    return _slow_down(setup, random.Random(f'slowness {seed}'))
+    setup = _slow_down(setup, random.Random(f'slowness {seed}'))
+    return _vary_recovery(setup, random.Random(f'recovery {seed}'))
 
 
 def _simplify(setup: Setup, generator: random.Random) -> Setup:
     """Possibly use Patroni's default settings or only two members, as most real clusters do."""
-    if generator.random() < 0.3:
-        setup = replace(setup, settings=dict(PATRONI_DEFAULTS))
-    if generator.random() < 0.25:
+    if generator.random() < 0.5:
+        setup = replace(
+            setup,
+            settings=dict(PATRONI_DEFAULTS),
+            uses_rewind=False,
+            uses_slots=True,
+            removes_data_directory=False,
+            has_disk_limits=False,
+        )
+    if generator.random() < 0.25 and not setup.is_mixed:
         settings = {name: value for name, value in setup.settings.items() if name != 'synchronous_node_count'}
         setup = replace(setup, members=setup.members[:2], settings=settings)
+    if generator.random() < 0.25 and not setup.removes_data_directory:
+        setup = replace(setup, uses_rewind=False)
     return setup
 
 
@@ -319,6 +347,16 @@ def _slow_down(setup: Setup, generator: random.Random) -> Setup:
     if not setup.has_backups and not setup.has_standby_cluster and generator.random() < 0.7:
         slowness = replace(slowness, archive=generator.choice(ARCHIVES), archive_call=seconds(1, 20))
     return replace(setup, slowness=slowness)
+
+
+def _vary_recovery(setup: Setup, generator: random.Random) -> Setup:
+    """Vary what a crashed primary has on its disk, and where it finds WAL when it returns."""
+    if generator.random() < 0.6:
+        # A busy database has long checkpoints, and writes changed pages between them because it exceeds the shared buffers.
+        setup = replace(setup, shared_buffers='1MB', slowness=replace(setup.slowness, first_checkpoint=generator.randint(20, 60)))
+    if generator.random() < 0.8 and not (setup.has_backups or setup.has_standby_cluster or setup.uses_archive):
+        setup = replace(setup, has_fast_archive=True)
+    return setup
 
 
 def _vary_topology(setup: Setup, generator: random.Random) -> Setup:

@@ -14,17 +14,21 @@ SITE_SLOT = 'other_site'
 
 
 def dynamic_configuration(setup: Setup) -> dict[str, Any]:
+    # `archive_timeout` uses up WAL segments, and a standby cluster can be far behind.
+    keeps_little_wal = setup.removes_data_directory and not setup.has_standby_cluster and not setup.has_fast_archive
     parameters = {
         **INITIAL_PARAMETERS,
         'max_prepared_transactions': 5,
         # The smaller value lets a bulk write remove WAL that a replica needs. The larger one is the default.
-        'wal_keep_size': '16MB' if setup.removes_data_directory and not setup.has_standby_cluster else '128MB',
+        'wal_keep_size': '16MB' if keeps_little_wal else '128MB',
         'max_wal_size': '32MB',
         'min_wal_size': '4MB',
         'max_standby_streaming_delay': setup.standby_delay,
     }
     if setup.has_backups:
         parameters['archive_mode'] = 'on'
+    if setup.has_fast_archive:
+        parameters['archive_timeout'] = '5s'
     if setup.has_disk_limits:
         parameters['max_slot_wal_keep_size'] = '256MB'
     slots = {}
@@ -33,14 +37,15 @@ def dynamic_configuration(setup: Setup) -> dict[str, Any]:
         slots['consumer'] = {'type': 'logical', 'database': 'postgres', 'plugin': 'test_decoding'}
     if setup.has_standby_cluster:
         slots[SITE_SLOT] = {'type': 'physical', 'cluster_type': 'primary'}
+    removals = ('remove_data_directory_on_rewind_failure', 'remove_data_directory_on_diverged_timelines')
     return {
         **setup.settings,
         **({'slots': slots} if slots else {}),
+        # A setting with Patroni's default value is omitted, so that the product's own default applies.
         'postgresql': {
-            'use_pg_rewind': True,
-            'use_slots': setup.uses_slots,
-            'remove_data_directory_on_rewind_failure': setup.removes_data_directory,
-            'remove_data_directory_on_diverged_timelines': setup.removes_data_directory,
+            **({'use_pg_rewind': True} if setup.uses_rewind else {}),
+            **({} if setup.uses_slots else {'use_slots': False}),
+            **(dict.fromkeys(removals, True) if setup.removes_data_directory else {}),
             **({'wal_reserve_size': '16MB'} if setup.has_disk_limits else {}),
             'parameters': parameters,
         },
@@ -51,7 +56,7 @@ def local_configuration(setup: Setup, member: MemberSetup, address: str, directo
     """Return a member's configuration without `scope` and the DCS section."""
     credentials = {'password': 'secret'}
     wal = [{'waldir': f'{directory}/disk/wal'}] if setup.has_linked_wal else []
-    parameters, recovery = archive_settings(directory.parent) if setup.slowness.archive else ({}, {})
+    parameters, recovery = archive_settings(directory.parent) if setup.uses_archive else ({}, {})
     if member.apply_delay:
         recovery['recovery_min_apply_delay'] = f'{member.apply_delay}s'
     return {
@@ -85,6 +90,11 @@ def local_configuration(setup: Setup, member: MemberSetup, address: str, directo
                 'replication': {'username': 'replicator', **credentials},
                 'rewind': {'username': 'rewinder', **credentials},
             },
-            'parameters': {'unix_socket_directories': str(directory), 'shared_buffers': '16MB', 'temp_buffers': 1024, **parameters},
+            'parameters': {
+                'unix_socket_directories': str(directory),
+                'shared_buffers': setup.shared_buffers,
+                'temp_buffers': 1024,
+                **parameters,
+            },
         },
     }

@@ -16,7 +16,7 @@ from lab.sandbox import Sandbox
 from .api_server import APIServerHost
 from .archive import Archive
 from .cluster import Cluster
-from .cluster_setup import TESTED, MemberSetup, Setup, Slowness
+from .cluster_setup import TESTED, MemberSetup, Setup
 from .dcs import EtcdCluster
 from .host import cgroup_root
 from .node import SLOW_LIBRARY, Node
@@ -55,7 +55,7 @@ class Deployment:
         cleanup.callback(self.network.close)
         self._addresses = iter(self.network.addresses[1:])
         self._stage(programs)
-        if setup.slowness != Slowness():
+        if setup.is_slow:
             source = Path(__file__).with_name('slow_postgres.c')
             subprocess.check_call(['cc', '-shared', '-fPIC', '-Wall', '-Werror', '-o', self.dir / SLOW_LIBRARY, source])
         self.archive = Archive(self.dir)

@@ -22,6 +22,7 @@ from .configuration import REST_PORT, local_configuration
 from .disk import Disk
 from .host import Host, SharedCondition
 from .sql import Rows, Session
+from .wal import LocalWAL, read_wal
 
 # Matches the postmaster and its children.
 POSTGRES = r'^\S*postgres(:| -D)'
@@ -40,6 +41,7 @@ class Node(Host):
     """`is_primary` and `is_streaming` are the latest observations of the workload's probe.
 
     `has_clients` is false during a drill of the node's standby cluster, whose writes are discarded.
+    `wal_at_crash` is what a crashed primary had before its agent started, until the server is a primary or streams again.
     """
 
     def __init__(self, setup: Setup, member: MemberSetup, address: str, sandbox: Sandbox, network: VirtualNetwork) -> None:
@@ -56,6 +58,8 @@ class Node(Host):
         self.is_primary = self.is_streaming = self.is_exit_expected = False
         self.agent: Process | None = None
         self.crashes: list[int] = []
+        self.wal_at_crash: LocalWAL | None = None
+        self._uses_rewind = setup.uses_rewind
         self._starting = threading.Lock()
         others = [sandbox.dir / other.name for other in setup.all_members if other != member]
         # A mount in this node's namespace would keep another node's disk in use after a power loss.
@@ -69,6 +73,7 @@ class Node(Host):
         if setup.dcs != 'embedded':
             self._binds.append((self.dir / 'boot_id', Path('/proc/sys/kernel/random/boot_id')))
         self.held = {name: SharedCondition(flag.touch, flag.unlink) for name in HOLDABLE for flag in [self.dir / f'hold-{name}']}
+        self.slow_replay = SharedCondition((self.dir / 'delays.replay').touch, (self.dir / 'delays.replay').unlink)
 
     @property
     def is_tested(self) -> bool:
@@ -120,9 +125,8 @@ class Node(Host):
 
     def slow_down(self, slowness: Slowness, lagging_client: str) -> None:
         """`lagging_client` is the address to which this node sends WAL late, or * for all addresses."""
-        (self.dir / 'delays').write_text(
-            f'{slowness.shutdown_checkpoint} {slowness.crash_recovery} {slowness.lag} {lagging_client}\n'
-        )
+        checkpoints = f'{slowness.shutdown_checkpoint} {slowness.first_checkpoint}'
+        (self.dir / 'delays').write_text(f'{checkpoints} {slowness.crash_recovery} {slowness.lag} {lagging_client}\n')
 
     def _renew_boot_id(self) -> None:
         (self.dir / 'boot_id').write_text(f'{uuid.uuid4()}\n')
@@ -147,8 +151,13 @@ class Node(Host):
             if self.agent and not self.is_exit_expected:
                 self.crashes.append(self.agent.returncode)
             self.is_exit_expected = False
+            if not self._uses_rewind and not self.processes(POSTGRES) and (wal := self.read_wal()).is_crashed_primary:
+                self.wal_at_crash = wal
             command = [self.sandbox.dir / 'programs' / self.program / 'patroni', self.dir / 'patroni.yml']
             self.agent = self.spawn(self.log, command, self.environment, self._binds, self._unmounts)
+
+    def read_wal(self) -> LocalWAL:
+        return read_wal(self.bin_dir, self.data)
 
     def signal_agent(self, number: int) -> Process:
         """Send a signal that ends the agent, and return the agent's process."""

@@ -67,8 +67,10 @@ class Plan:
             raise ValueError(f'on Kubernetes, the members must have the names {", ".join(pods)}')
         if setup.kubernetes_objects not in KUBERNETES_OBJECTS:
             raise ValueError(f'kubernetes_objects must be one of {", ".join(KUBERNETES_OBJECTS)}')
-        if setup.slowness.archive and (setup.slowness.archive not in ARCHIVES or setup.has_backups or setup.has_standby_cluster):
-            raise ValueError(f'the archive must be {" or ".join(ARCHIVES)}, and excludes backups and a standby cluster')
+        if setup.slowness.archive not in ('', *ARCHIVES):
+            raise ValueError(f'the archive must be {" or ".join(ARCHIVES)}')
+        if setup.uses_archive and (setup.has_backups or setup.has_standby_cluster):
+            raise ValueError('an archive excludes backups and a standby cluster')
         decode(int, setup.settings.get('ttl'), 'plan.setup.settings.ttl')
         for step in (step for steps in self.episodes for step in steps):
             if step.action not in ACTIONS:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import re
 import time
+from collections.abc import Collection
 from typing import NamedTuple
 
 from .cluster import SCOPE, Cluster
@@ -12,10 +13,12 @@ from .history import LOCAL_ROWS, ROWS, Span
 from .node import Node
 from .rebuild_causes import excuse_for_rebuild
 from .system import System
-from .tolerance import is_harmless
+from .tolerance import PLANNED, is_harmless
 
 # The seconds for a rewind or a base backup of a small database.
 REBUILD_TIME = 20
+TIMELINE_HISTORY = """SELECT timeline, pg_read_file('pg_wal/' || timeline || '.history', 0, 1000000, true)
+    FROM left(pg_walfile_name(pg_current_wal_lsn()), 8) timeline"""
 
 
 class Problem(NamedTuple):
@@ -42,9 +45,14 @@ class Recovery:
     def _cluster(self) -> Cluster:
         return self._system.cluster
 
-    def wait(self, timeout: float = 0) -> Problem | None:
-        """Return None as soon as the cluster is healthy twice in a row, or the last problem after the timeout."""
+    def wait(self, timeout: float = 0, repaired: Collection[Node | None] = ()) -> Problem | None:
+        """Return None as soon as the cluster is healthy twice in a row, or the last problem after the timeout.
+
+        Without pg_rewind, a diverged member gets only the time to start. The members in `repaired` are being rebuilt.
+        """
         start, successes, timeout = self._history.now, 0, timeout or self._timeout
+        setup = self._cluster.setup
+        next_check = math.inf if setup.uses_rewind else start + setup.reconnection_time + setup.slowness.crash_recovery
         while True:
             for node in self._system.nodes:
                 node.start()
@@ -52,6 +60,10 @@ class Recovery:
             successes = 0 if problem else successes + 1
             if successes == 2 or (problem and self._history.now > start + timeout):
                 return problem
+            if problem and problem.node and problem.node not in repaired and self._history.now > next_check:
+                if self._has_diverged(problem.node):
+                    return problem
+                next_check = self._history.now + 10
             time.sleep(1)
 
     def recover(self, episode: int, spans: list[Span]) -> bool:
@@ -71,14 +83,35 @@ class Recovery:
             if not self._repair(problem, episode):
                 return False
             repaired.append(problem.node)
-            problem = self.wait(self._timeout / 2)
+            problem = self.wait(self._timeout / 2, repaired)
         return not problem
 
     def _is_standby_leader(self, node: Node) -> bool:
         standby = self._system.standby
         return standby is not None and standby.read_text('leader') == node.name
 
+    def _has_diverged(self, node: Node) -> bool:
+        """Whether the member has WAL that the primary's timeline lacks. WAL from a recovery after its crash does not count."""
+        primary = self._cluster.primary
+        if not primary or node.is_streaming or not (rows := primary.query(TIMELINE_HISTORY)):
+            return False
+        ((timeline, history),) = rows
+        return all(wal.has_diverged(int(timeline, 16), history) for wal in (node.wal_at_crash, node.read_wal()) if wal)
+
+    def _excuse_for_divergence(self, node: Node, spans: list[Span]) -> str:
+        setup = self._cluster.setup
+        is_asynchronous = not setup.is_synchronous or any(span.action == 'failover' for span in spans)
+        if not setup.uses_rewind and not all(is_harmless(span) or span.action in PLANNED for span in spans):
+            excuse = 'it has diverged, and use_pg_rewind is off'
+        elif is_asynchronous and any(span.action == 'fill-disk' and span.affects(node.name) for span in spans):
+            excuse = 'it has diverged, and its disk was too full to save the diverged WAL'
+        else:
+            return ''
+        return excuse if self._has_diverged(node) else ''
+
     def _excuse(self, problem: Problem, spans: list[Span]) -> str:
+        if problem.node and (excuse := self._excuse_for_divergence(problem.node, spans)):
+            return excuse
         # Like Patroni, the agent does not remove a running standby leader's data without a request (HA-230).
         if problem.node and (not self._cluster.setup.removes_data_directory or self._is_standby_leader(problem.node)):
             return excuse_for_rebuild(problem.node.name, self._history.now, self._history, spans)

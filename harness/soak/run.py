@@ -99,21 +99,17 @@ class Run:
 
     def play(self, episode: Episode, has_fixed_roles: bool = False) -> bool:
         """Run the steps, wait for the recovery and run the checkers. Return whether the run can continue."""
-        number, start, threads = len(self.periods) + 1, self.history.now, []
+        number, start, threads = len(self.periods) + 1, self.history.now, list[threading.Thread]()
+        deadline = start + EPISODE_TIMEOUT + len(episode) * self.cluster.setup.slowness.restart_time
         roles = self._roles(self.cluster.synchronous_standbys()) if has_fixed_roles else None
         for step in episode:
+            if step.is_sequential:
+                self._wait_for_steps(threads[-1:], deadline)
             event = self._wait_for_trigger(step)
             targets = self._select(step, event, roles or self._roles())
             threads.append(threading.Thread(target=self._perform, args=(step, episode, number, targets), daemon=True))
             threads[-1].start()
-        # Like a service manager, the harness restarts an agent that has exited.
-        while any(thread.is_alive() for thread in threads):
-            if self.history.now > start + EPISODE_TIMEOUT + len(episode) * self.cluster.setup.slowness.restart_time:
-                raise Failed(f'a step of episode {number} did not end')
-            for node in self.system.nodes:
-                if not node.is_exit_expected:
-                    node.start()
-            time.sleep(0.5)
+        self._wait_for_steps(threads, deadline)
         has_recovered = self.recovery.recover(number, self._spans(number))
         end, primary = self.history.now, self.cluster.primary if has_recovered else None
         period = Period(start, end, self._spans(number), primary, self.history.events_between(start, end, PROMOTION))
@@ -124,6 +120,16 @@ class Run:
             clean_up(self.cluster, period)
         self.classify_findings()
         return has_recovered
+
+    def _wait_for_steps(self, threads: Collection[threading.Thread], deadline: float) -> None:
+        # Like a service manager, the harness restarts an agent that has exited.
+        while any(thread.is_alive() for thread in threads):
+            if self.history.now > deadline:
+                raise Failed(f'a step of episode {len(self.periods) + 1} did not end')
+            for node in self.system.nodes:
+                if not node.is_exit_expected:
+                    node.start()
+            time.sleep(0.5)
 
     def classify_findings(self) -> None:
         findings = self.history.findings[self._classified :]

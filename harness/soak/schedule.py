@@ -17,6 +17,8 @@ INCIDENTS = {
     'kill-node', 'power-loss', 'total-power-loss', 'freeze-node', 'pause-hosts',
     'isolate-node', 'kill-dcs', 'freeze-dcs', 'stall-disk', 'stall-storage',
 }  # fmt: skip
+# The duration of this action depends on the product's speed, so no plan that compares two products has it.
+CRASH = 'crash-primary'
 
 
 @dataclass(frozen=True)
@@ -25,6 +27,7 @@ class Step:
 
     The step starts after the previous one has started: when `events` more log lines or state changes have occurred, or
     otherwise after `delay` seconds. `target` is the role of the affected member, and `replica` selects among the replicas.
+    With `is_sequential`, the wait begins only when the previous step has ended.
     """
 
     action: str
@@ -34,10 +37,11 @@ class Step:
     target: str = PRIMARY
     replica: int = 0
     seed: int = 0
+    is_sequential: bool = False
 
     def __str__(self) -> str:
         trigger = f'at event {self.events}' if self.events else f'after {self.delay:.1f} s'
-        return f'{self.action} ({self.target}, {self.seconds:.0f} s, {trigger})'
+        return f'{"then " * self.is_sequential}{self.action} ({self.target}, {self.seconds:.0f} s, {trigger})'
 
 
 # The steps of an episode overlap. The cluster must recover after each episode.
@@ -50,11 +54,17 @@ def draw_schedule(seed: int, setup: Setup, episodes: int, only: Collection[str] 
     possible = [
         action for action in ACTIONS.values() if action.requires(setup) and (action.name in only if only else action.weight)
     ]
-    possible = [action for action in possible if action.is_portable or not is_portable]
+    possible = [action for action in possible if (action.is_portable and action.name != CRASH) or not is_portable]
     if not only and random.Random(f'incidents {seed}').random() < 1 / 3:
         return [[_draw_incident(generator, setup)] for _ in range(episodes)]
     subset = [action for action in possible if only or generator.random() < 0.25 + 0.15 * action.weight]
-    return [_draw_episode(generator, setup, subset or possible) for _ in range(episodes if possible else 0)]
+    successions = random.Random(f'successions {seed}')
+    return [
+        _draw_succession(successions, setup)
+        if not only and not is_portable and successions.random() < 1 / 3
+        else _draw_episode(generator, setup, subset or possible)
+        for _ in range(episodes if possible else 0)
+    ]
 
 
 def _draw_incident(generator: random.Random, setup: Setup) -> Step:
@@ -69,6 +79,24 @@ def _draw_incident(generator: random.Random, setup: Setup) -> Step:
         delay=round(generator.uniform(2, 10), 1),
         seed=generator.randrange(1 << 30),
     )
+
+
+def _draw_succession(generator: random.Random, setup: Setup) -> Episode:
+    """The leader changes up to three times in a row, so a new primary can fail before its first checkpoint has ended."""
+
+    def draw(action: str, is_sequential: bool) -> Step:
+        seconds, delay = round(generator.uniform(10, 40), 1), round(generator.uniform(2, 10), 1)
+        return Step(
+            action, seconds, delay, replica=generator.randrange(12), seed=generator.randrange(1 << 30), is_sequential=is_sequential
+        )
+
+    steps: Episode = []
+    for action in [*generator.choices(['switchover', CRASH], [2, 1], k=generator.choice([0, 1, 1, 1, 2])), CRASH]:
+        has_backlog = generator.random() < 0.25 and ACTIONS['replay-backlog'].requires(setup)
+        if has_backlog:
+            steps.append(draw('replay-backlog', is_sequential=bool(steps)))
+        steps.append(draw(action, is_sequential=bool(steps) and not has_backlog))
+    return steps
 
 
 def _draw_episode(generator: random.Random, setup: Setup, actions: Sequence[Action]) -> Episode:

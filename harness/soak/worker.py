@@ -5,7 +5,7 @@ import time
 import traceback
 from pathlib import Path
 
-from .checkers.contents import check_integrity
+from .checkers.contents import check_integrity, check_rows
 from .final_restore import check_restore
 from .history import ROWS
 from .outcome import EpisodeFigures, Outcome
@@ -26,6 +26,8 @@ def work(directory: Path, programs: Programs) -> None:
                 outcome.has_stopped_early = not (
                     run.start() and all(run.play(episode, plan.has_fixed_roles) for episode in plan.episodes)
                 )
+                if run.periods:
+                    check_rows(run.system, has_recovered=not outcome.has_stopped_early)
                 if not outcome.has_stopped_early:
                     check_integrity(run.system)
                     if setup.has_backups:

@@ -21,6 +21,10 @@ REPLICA_STATE = """SELECT pg_is_in_recovery(), (SELECT status FROM pg_stat_wal_r
     pg_last_xact_replay_timestamp() > pg_postmaster_start_time()"""
 # Updates of existing pages reveal a rewind or a restore that has missed a block.
 ACCOUNTS = 2000
+# A full-page write repairs a wrong page on a replica. So each row of `ledger` has a page of its own, and is updated only once.
+LEDGER_ROWS = 2000
+# Reading this many pages evicts all others from small shared buffers.
+EVICTING_READ = 'SELECT sum(amount) FROM ledger WHERE id <= 600'
 
 
 class Workload:
@@ -29,6 +33,7 @@ class Workload:
     def __init__(self, setup: Setup, nodes: Sequence[Node], history: History, interval: float, writers: int) -> None:
         self._setup, self._nodes, self._history, self._interval, self._writers = setup, nodes, history, interval, writers
         self._ids, self._stopping = itertools.count(1), threading.Event()
+        self._unused_ledger_rows = iter(range(LEDGER_ROWS, 0, -1))
         # The last time at which each replica's received LSN changed.
         self.received_at: dict[str, float] = {}
         # The replicas that had no copy of the consumer's slot when they were last observed.
@@ -44,14 +49,18 @@ class Workload:
                 f'CREATE TABLE {ROWS} (id bigint PRIMARY KEY) {tablespace}; CREATE TABLE {LOCAL_ROWS} (id bigint PRIMARY KEY);'
                 'CREATE TABLE lookup (value int); CREATE TABLE bulk (value text); CREATE TABLE sentinels (value text);'
                 f'CREATE TABLE accounts (id int PRIMARY KEY, balance int, note text) {tablespace}; CREATE EXTENSION amcheck;'
-                f'INSERT INTO accounts SELECT id, 0, md5(id::text) FROM generate_series(1, {ACCOUNTS}) id'
+                f'INSERT INTO accounts SELECT id, 0, md5(id::text) FROM generate_series(1, {ACCOUNTS}) id;'
+                'CREATE TABLE ledger (id int PRIMARY KEY, amount int, note char(500)) WITH (fillfactor=10, autovacuum_enabled=off);'
+                f"INSERT INTO ledger SELECT id, 0, '' FROM generate_series(1, {LEDGER_ROWS}) id"
             )
+            # Otherwise the first read of a page would set hint bits, and so cause a full-page write.
+            session.query('VACUUM FREEZE ledger')
 
     def start(self) -> None:
         for node in self._nodes:
             self._start_client(node, self._probe, LOCAL_COMMIT)
             self._start_client(node, self._change_schema, '-c lock_timeout=2s')
-            self._start_client(node, self._update, LOCAL_COMMIT)
+            self._start_client(node, self._update, f'{LOCAL_COMMIT} -c enable_seqscan=off -c enable_bitmapscan=off')
             for number in range(self._writers):
                 self._start_client(node, self._write_briefly if number % 2 else self._write)
 
@@ -85,6 +94,8 @@ class Workload:
         if node.is_streaming and not is_streaming:
             self._history.record_event(node.name, 'stopped streaming')
         node.is_primary, node.is_streaming = is_primary, is_streaming
+        if is_primary or is_streaming:
+            node.wal_at_crash = None
 
     def _probe(self, node: Node, session: Session) -> None:
         """Wait until the server is a primary, then commit without waiting for a standby."""
@@ -133,6 +144,8 @@ class Workload:
     def _update(self, _node: Node, session: Session) -> None:
         while not self._stopping.wait(1):
             session.query(f'UPDATE accounts SET balance = balance + 1 WHERE id = (SELECT (random() * {ACCOUNTS})::int)')
+            session.query(f'UPDATE ledger SET amount = id WHERE id = {next(self._unused_ledger_rows, 0)}')
+            session.query(EVICTING_READ)
 
     def _change_schema(self, _node: Node, session: Session) -> None:
         """Take an exclusive lock regularly. Its replay conflicts with long queries on the replicas."""

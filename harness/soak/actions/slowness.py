@@ -26,6 +26,13 @@ def stall_replay(context: Context) -> None:
     _stall_process(context, context.replica, 'startup')
 
 
+@action(SLOWNESS, weight=1.5, requires=lambda setup: setup.is_slow)
+def replay_backlog(context: Context) -> None:
+    """The replica receives WAL as usual, but replays it more slowly than the workload writes it."""
+    with context.affect(context.replica).slow_replay:
+        context.wait()
+
+
 @action(SLOWNESS, weight=1.5)
 def stall_checkpointer(context: Context) -> None:
     """Checkpoints and shutdowns take long."""
@@ -48,7 +55,7 @@ def stall_storage(context: Context) -> None:
         context.wait()
 
 
-@action(SLOWNESS, weight=1.5, requires=lambda setup: bool(setup.slowness.archive))
+@action(SLOWNESS, weight=1.5, requires=lambda setup: setup.uses_archive)
 def stall_archive(context: Context) -> None:
     assert context.system.archive
     with context.system.archive.stalled:

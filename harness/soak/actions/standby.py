@@ -56,7 +56,7 @@ def _demote(context: Context, cluster: Cluster, source: Cluster) -> None:
         context.system.report('no-effect', 'the demoted cluster still has a primary')
 
 
-@action(OPERATOR, weight=8, requires=_has_standby_cluster)
+@action(OPERATOR, weight=8, requires=lambda setup: setup.has_standby_cluster and setup.uses_rewind)
 def standby_drill(context: Context) -> None:
     """Promote the standby cluster while the primary cluster keeps running, write to it, and demote it again."""
     standby = _standby(context)
