@@ -32,11 +32,11 @@ class PlanTests(unittest.TestCase):
         self.assertEqual(Plan.draw(7, 6).episodes[:2], Plan.draw(7, 2).episodes)
 
     def test_every_action_with_a_weight_is_drawn(self):
-        drawn = {step.action for seed in range(100) for steps in Plan.draw(seed, 6).episodes for step in steps}
+        drawn = {step.action for seed in range(400) for steps in Plan.draw(seed, 6).episodes for step in steps}
         self.assertEqual(drawn, {name for name, action in ACTIONS.items() if action.weight})
 
     def test_features_are_drawn_in_pairs(self):
-        plans = [Plan.draw(seed, 6) for seed in range(100)]
+        plans = [Plan.draw(seed, 6) for seed in range(400)]
         for action, has_features in (
             ('upgrade', lambda setup: setup.has_backups and setup.has_consumer),
             ('reinit', lambda setup: setup.has_disk_limits and setup.has_linked_wal and setup.has_tablespace),
