@@ -89,6 +89,8 @@ struct cfencer_page {
     // The types of the other processes that cannot commit, each terminated by a null byte. An empty string ends the list.
     char auxiliary_types[160];
     char mount_namespace[8], own_mount_namespace[16];
+    // The activities of a WAL sender that cannot commit, in the form of `auxiliary_types`.
+    char sender_activities[64];
 };
 
 // ---- Code that runs in the fencer ----
@@ -418,11 +420,24 @@ FENCER int has_prefix(const char *text, const char *prefix) {
     return 1;
 }
 
-// Returns whether the text contains "[local]" or a port as in "10.0.0.7(4711)". Only the title of a session does.
-FENCER int has_client_address(struct cfencer_page *page, const char *text) {
-    for (; *text; text++)
-        if (has_prefix(text, page->local_client) || (text[0] == '(' && text[1] >= '0' && text[1] <= '9')) return 1;
+// `prefixes` consists of strings that are each terminated by a null byte. An empty string ends the list.
+FENCER int has_any_prefix(const char *text, const char *prefixes) {
+    for (; *prefixes; prefixes++) {
+        if (has_prefix(text, prefixes)) return 1;
+        while (*prefixes) prefixes++;
+    }
     return 0;
+}
+
+// Returns the text after "[local]" or after a port as in "10.0.0.7(4711)", or NULL if there is neither. Only the title of a
+// process with a client has one.
+FENCER const char *after_client_address(struct cfencer_page *page, const char *text) {
+    for (; *text; text++) {
+        if (!has_prefix(text, page->local_client) && !(text[0] == '(' && text[1] >= '0' && text[1] <= '9')) continue;
+        while (*text && *text != ' ') text++;
+        return *text ? text + 1 : text;
+    }
+    return NULL;
 }
 
 // The kinds of children that a postmaster has.
@@ -437,16 +452,13 @@ FENCER int kind_of_child(struct cfencer_page *page, long proc_fd, const char *na
     const char *type = title;
     for (const char *at = title; *at; at++)
         if (at[0] == ':' && at[1] == ' ') type = at + 2;
-    if (has_prefix(type, page->wal_sender)) return HAS_AUXILIARY;
-    // The title of a session starts with its role, which can have any name.
-    if (has_client_address(page, type)) return MIGHT_COMMIT;
+    // The title of a session starts with its role, which can have any name. A WAL sender can run SQL unless it is streaming.
+    const char *activity = after_client_address(page, type);
+    if (activity)
+        return has_prefix(type, page->wal_sender) && has_any_prefix(activity, page->sender_activities) ? HAS_AUXILIARY : MIGHT_COMMIT;
     if (has_prefix(type, page->wal_writer)) return HAS_WAL_WRITER;
     if (has_prefix(type, page->background_writer)) return HAS_BACKGROUND_WRITER;
-    for (const char *known = page->auxiliary_types; *known; known++) {
-        if (has_prefix(type, known)) return HAS_AUXILIARY;
-        while (*known) known++;
-    }
-    return MIGHT_COMMIT;
+    return has_any_prefix(type, page->auxiliary_types) ? HAS_AUXILIARY : MIGHT_COMMIT;
 }
 
 FENCER int kinds_of_children(struct cfencer_page *page, long proc_fd, long postmaster) {
@@ -678,6 +690,9 @@ static void initialize_constants(struct cfencer_page *page) {
                                 "walsummarizer\0wal summarizer\0";
     _Static_assert(sizeof types <= sizeof page->auxiliary_types, "the process types do not fit in the page");
     memcpy(page->auxiliary_types, types, sizeof types);
+    static const char activities[] = "streaming\0START_REPLICATION\0BASE_BACKUP\0sending\0";
+    _Static_assert(sizeof activities <= sizeof page->sender_activities, "the activities do not fit in the page");
+    memcpy(page->sender_activities, activities, sizeof activities);
 }
 
 static void initialize_page(struct cfencer_page *page, const char *directory, const char *title, const char *line) {

@@ -74,6 +74,27 @@ import Testing
         }
     }
 
+    @Test func `a replication connection that can run SQL counts as a session`() async throws {
+        try await withServer { server in
+            let postmaster = try await server.start()
+            let session = try await SQLConnection.open(
+                [
+                    "host": server.directory, "port": String(server.settings.port), "user": "postgres",
+                    "dbname": "postgres", "replication": "database",
+                ], by: soon(), time: time)
+            // The checkpointer would terminate the connection.
+            kill(try #require(await postmaster.children().first(where: \.isCheckpointer)).pid, SIGSTOP)
+            _ = try postmaster.signalStop(.fast)
+            try await eventually("the writers have exited") {
+                await !postmaster.children().contains { $0.title.contains("writer") || $0.title.contains("launcher") }
+            }
+            #expect(await !postmaster.isFenced())
+            await postmaster.terminateSessionsAndWriters(version: 140_000)
+            try await eventually("the server is fenced") { await postmaster.isFenced() }
+            await session.close()
+        }
+    }
+
     @Test func `after a freeze of the host, the fencer suspends the primary instead of killing it`() async throws {
         try await withServer { server in
             let postmaster = try await server.start()

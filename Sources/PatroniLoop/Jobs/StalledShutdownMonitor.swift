@@ -7,13 +7,15 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// A slow shutdown is not interrupted, unless an operator requests a failover, or only this member's storage or server has
-/// stalled.
+/// A slow shutdown is not interrupted, unless an operator requests a failover, only this member's storage or server has
+/// stalled, or a session keeps an exiting agent from handing over.
 final class StalledShutdownMonitor {
     private static let interval: Duration = .seconds(2)
 
     /// When the local storage last completed a test write, or when the shutdown began.
     private var storageWorkedAt: Moment?
+    /// The highest LSN of a replica at the previous check of the sessions.
+    private var lastReplicatedLSN: LSN?
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
@@ -61,14 +63,14 @@ final class StalledShutdownMonitor {
     /// immediate mode and released the leader lock.
     func start(isolation: isolated any Actor = #isolation) -> Task<Bool, Never> {
         let (began, earlierRequest) = (now, cluster.lastKnown?.failover)
-        storageWorkedAt = began
+        (storageWorkedAt, lastReplicatedLSN) = (began, nil)
         return Task {
             let probing = Task { await probeStorage(isolation: isolation) }
             defer { probing.cancel() }
             await time.sleep(until: (postgres.unresponsiveSince ?? began) + settings.ttl / 2)
             while !Task.isCancelled, lease.isValid {
-                if let reason = await reasonToGiveUp(ignoring: earlierRequest, isolation: isolation), !Task.isCancelled,
-                    lease.isValid
+                if let reason = await reasonToGiveUp(since: began, ignoring: earlierRequest, isolation: isolation),
+                    !Task.isCancelled, lease.isValid
                 {
                     log.error("stopping PostgreSQL in immediate mode and releasing the leader lock: \(reason)")
                     // The caller cancels this task as soon as PostgreSQL has exited.
@@ -111,9 +113,9 @@ final class StalledShutdownMonitor {
     }
 
     /// The request that has caused this shutdown is no reason to interrupt it.
-    private func reasonToGiveUp(ignoring earlierRequest: FailoverRequest?, isolation: isolated any Actor) async
-        -> String?
-    {
+    private func reasonToGiveUp(
+        since began: Moment, ignoring earlierRequest: FailoverRequest?, isolation: isolated any Actor
+    ) async -> String? {
         guard let state = try? await dcs.readCluster(by: now + Self.interval), state.leaderName == me else {
             return nil
         }
@@ -123,13 +125,29 @@ final class StalledShutdownMonitor {
         {
             return "a manual failover has been requested"
         }
-        // No HA cycle observes PostgreSQL while the agent exits.
-        if observation.isAgentShuttingDown, await !postmaster.isFenced() { await postgresObserver.refresh() }
+        if observation.isAgentShuttingDown, await !postmaster.isFenced() {
+            // No HA cycle observes PostgreSQL while the agent exits.
+            await postgresObserver.refresh()
+            // The lock of an exiting Patroni can expire after the same time.
+            if now - began >= settings.ttl - settings.loopWait,
+                await areOnlySessionsLeft(observation, isolation: isolation)
+            {
+                return "a session has not exited, and another member can take over"
+            }
+        }
         guard hasStorageStalled || isServerUnresponsive,
             await situationWithPeers(observation, isolation: isolation).shouldAbandonStalledShutdown
         else { return nil }
         if hasStorageStalled { return "the storage has completed no write for ttl, and another member can take over" }
         return await isServerHung() ? "PostgreSQL shows no activity, and another member can take over" : nil
+    }
+
+    /// Whether the shutdown is waiting for sessions, a successor exists, and no WAL has reached it since the previous call.
+    private func areOnlySessionsLeft(_ observation: Observation, isolation: isolated any Actor) async -> Bool {
+        guard await postmaster.isShutdownWaitingForSessions() else { return false }
+        let situation = await situationWithPeers(observation, isolation: isolation)
+        let replicated = situation.runningReplicas.compactMap(\.server.position).max()
+        return exchange(&lastReplicatedLSN, with: replicated) == replicated && situation.shouldAbandonStalledShutdown
     }
 
     /// Returns the end of the WAL if this server will never commit again, and a promotion would lose none of its commits.

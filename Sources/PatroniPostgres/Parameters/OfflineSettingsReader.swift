@@ -8,8 +8,7 @@ import SystemPackage
 enum ArchiveMethod: Sendable, Hashable {
     case off
     case command(String)
-    /// Archiving is on, but `archive_command` is empty. Either the server uses `archive_library`, which works only
-    /// while the server is running, or no archive is configured yet.
+    /// Either the server uses `archive_library`, which works only while the server is running, or no archive is configured yet.
     case libraryOrUnconfigured
     /// The `postgres` binary did not report the settings.
     case unknown
@@ -37,7 +36,9 @@ package struct OfflineSettingsReader: Sendable {
         guard let mode = await value("archive_mode", by: deadline) else { return .unknown }
         if mode == "off" { return .off }
         guard let command = await value("archive_command", by: deadline) else { return .unknown }
-        return command.isEmpty ? .libraryOrUnconfigured : .command(command)
+        // The library takes precedence. Before PostgreSQL 15, the setting does not exist.
+        let library = command.isEmpty ? nil : await value("archive_library", by: deadline)
+        return command.isEmpty || library?.isEmpty == false ? .libraryOrUnconfigured : .command(command)
     }
 
     /// Returns the archive command if archiving is on.

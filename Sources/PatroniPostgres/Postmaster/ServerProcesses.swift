@@ -34,6 +34,20 @@ struct ServerProcess: Sendable, Hashable {
     fileprivate var isWriter: Bool { ["walwriter", "background writer"].contains(where: isBackgroundProcess) }
     var isWALSender: Bool { typeAndActivity?.hasPrefix("walsender ") == true }
 
+    /// What a WAL sender is doing, which follows the client's address in the title. It is empty if `update_process_title` is off.
+    fileprivate var senderActivity: Substring {
+        guard isWALSender, let words = typeAndActivity?.split(separator: " "),
+            let address = words.firstIndex(where: { $0 == "[local]" || $0.hasSuffix(")") })
+        else { return "" }
+        return words.dropFirst(address + 1).first ?? ""
+    }
+
+    /// Any other WAL sender counts as a session, because a client with `replication=database` can run SQL. The fencer has the
+    /// same list.
+    private var isStreaming: Bool {
+        ["streaming", "START_REPLICATION", "BASE_BACKUP", "sending"].contains(senderActivity)
+    }
+
     /// Whether the process stays until the checkpointer has exited, or has no title because it only rejects a client.
     fileprivate var isIrrelevantToShutdown: Bool {
         typeAndActivity == nil || ["logger", "syslogger", "io worker "].contains(where: isBackgroundProcess)
@@ -42,7 +56,7 @@ struct ServerProcess: Sendable, Hashable {
     /// Whether a fast shutdown needs the process after the sessions have exited.
     fileprivate var outlastsSessions: Bool {
         let types = ["checkpointer", "archiver", "logger", "syslogger", "stats collector", "io worker "]
-        return isWALSender || types.contains(where: isBackgroundProcess)
+        return isStreaming || types.contains(where: isBackgroundProcess)
     }
 
     fileprivate var mightCommit: Bool { !isIrrelevantToShutdown && !outlastsSessions && !isWriter }
@@ -164,8 +178,13 @@ extension Postmaster {
 
     /// Terminates the children that a fast shutdown of a primary terminates first. The postmaster does that only after it
     /// has synced `postmaster.pid`, and the sessions continue to commit in the meantime.
-    func terminateSessionsAndWriters() async {
-        await terminateChildren(children().filter { !$0.outlastsSessions && !$0.isSuspended }.map(\.pid))
+    ///
+    /// A WAL sender is included only if its title proves that it is not streaming. Before PostgreSQL 14, the title of a
+    /// logical sender does not.
+    func terminateSessionsAndWriters(version: Int) async {
+        let sessions = await children().filter { !$0.outlastsSessions && !$0.isSuspended }
+        await terminateChildren(
+            sessions.filter { !$0.isWALSender || version >= 140_000 && !$0.senderActivity.isEmpty }.map(\.pid))
     }
 
     /// Terminates the given children, resuming suspended ones so that they can exit. The rest of the server keeps

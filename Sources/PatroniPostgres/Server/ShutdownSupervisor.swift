@@ -116,7 +116,7 @@ final class ShutdownSupervisor {
             snapshot.areSessionsFenced = fencedServer?.hasExited == false
             if mightHaveSessions, !snapshot.isFrozen, !snapshot.areSessionsFenced {
                 mightHaveSessions = false
-                await server.terminateSessionsAndWriters()
+                await server.terminateSessionsAndWriters(version: instance.version ?? 0)
             }
             if let consumers { await addTraffic(of: consumers, to: &snapshot) }
             if let due = senderWarningDue, time.now >= due, control?.state != .shuttingDown,
@@ -135,7 +135,8 @@ final class ShutdownSupervisor {
                 snapshot.isArchivingUnsafeToInterrupt = await ArchiveCommand.isUnsafeToInterrupt(
                     instance.settings.parameters["archive_command"]?.string ?? "", under: archiver)
             }
-            supervision.archiverLimit = archiverLimit.withLock { $0 }
+            supervision.archiverLimit = await effectiveArchiverLimit(
+                isHandover: consumers != nil && snapshot.archiverPID != nil)
             switch supervision.nextStep(for: snapshot, at: time.now) {
             case .wait: break
             case .stopArchiver(let pid): await server.terminateChildren([pid])
@@ -157,6 +158,15 @@ final class ShutdownSupervisor {
         guard mode == .immediate else { throw JobFailure("timed out waiting for PostgreSQL to stop") }
         log.error("killing PostgreSQL: the immediate shutdown timed out")
         try await kill(server)
+    }
+
+    /// After a handover, the server starts as a replica, and only the agent can archive the backlog. It cannot call an
+    /// `archive_library`, so PostgreSQL then has to finish.
+    private func effectiveArchiverLimit(isHandover: Bool) async -> StopSupervision.ArchiverLimit? {
+        let limit = archiverLimit.withLock { $0 }
+        guard limit == .backlog, isHandover else { return limit }
+        let reader = OfflineSettingsReader(files: ServerFiles(instance.settings), binaries: instance.binaries)
+        return await reader.archiveCommand(by: time.now + .seconds(2)) == nil ? .stalledFile : .backlog
     }
 
     private func logSlowShutdown(of server: Postmaster) async {
