@@ -32,8 +32,9 @@ package struct CrossSitePolicy: Sendable, Hashable {
         guard mode == .balanced else {
             return replicas.filter { prefers($0.site) } + replicas.filter { !prefers($0.site) }
         }
-        // Each round takes one replica from every remote site, and then one from the local site.
-        let sites = Set(replicas.compactMap(\.site)).sorted()
+        // Each round takes one replica from every remote site, and then one from the local site. The remote sites are in the
+        // order of their best replicas (V5-025).
+        let sites = replicas.compactMap(\.site).reduce(into: [Site]()) { if !$0.contains($1) { $0.append($1) } }
         let groups = (sites.filter { $0 != primarySite } + sites.filter { $0 == primarySite }).map { site in
             replicas.filter { $0.site == site }
         }

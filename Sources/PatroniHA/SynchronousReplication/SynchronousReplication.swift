@@ -8,51 +8,6 @@ import PatroniSupport
 /// after PostgreSQL waits for it and it has caught up. A failure between two steps is therefore harmless (HA-185).
 /// ``QuorumState`` defines the steps for quorum commit.
 package struct SynchronousReplication: Sendable, Hashable {
-    /// The state of the DCS and the primary from which the next synchronous replication step is computed.
-    package struct StepInput: Sendable, Hashable {
-        package var me: MemberName
-        package var site: Site?
-        package var settings: ClusterSettings
-        package var members: [Member]
-        /// The contents of `/sync`.
-        package var sync: SyncState
-        package var status: SynchronousStatus
-        package var now: Moment
-        /// The deadline for standbys to reconnect to a primary that has just started (HA-191).
-        package var reconnectDeadline: Moment?
-        /// The time since each member last accepted a heartbeat, keyed by normalized name.
-        package var heartbeatAges: [String: Duration] = [:]
-        /// The slots of present and recently absent members (`retain_slots`).
-        package var retainedSlots: [String] = []
-
-        package init(
-            me: MemberName, site: Site? = nil, settings: ClusterSettings, members: [Member], sync: SyncState,
-            status: SynchronousStatus,
-            now: Moment = Moment(nanoseconds: 0), reconnectDeadline: Moment? = nil
-        ) {
-            self.me = me
-            self.site = site
-            self.settings = settings
-            self.members = members
-            self.sync = sync
-            self.status = status
-            self.now = now
-            self.reconnectDeadline = reconnectDeadline
-        }
-
-        var sitePolicy: CrossSitePolicy { CrossSitePolicy(settings.crossSiteMode, primarySite: site) }
-
-        func isOnPrimaryNode(_ member: Member) -> Bool { member.sharesNode(with: members.first { $0.name == me }) }
-
-        /// Returns how many of the quorum standbys must confirm a commit. Those on the primary's Kubernetes node would fail
-        /// together with the primary, so they are not enough if there is another one.
-        package func requiredConfirmations(of standbys: [MemberName]) -> Int {
-            let local = members.count { standbys.contains($0.name) && isOnPrimaryNode($0) }
-            let count = settings.synchronousNodeCount
-            return count > 0 && local < standbys.count ? max(count, local + 1) : count
-        }
-    }
-
     package enum Step: Sendable, Hashable {
         /// Write `/sync` if its version is still the one that was read.
         case writeSyncKey(SyncState, because: SyncWriteReason)
@@ -120,6 +75,9 @@ package struct SynchronousReplication: Sendable, Hashable {
     private var streamingMembers = StreamingMembers()
     /// Whether commits block because strict mode is on and no eligible standby is streaming.
     package private(set) var lacksRequiredStandby = false
+    /// Whether the ``SyncFallback`` in `/sync` remains valid after the last step, because that step lets no further member
+    /// confirm commits.
+    package private(set) var keepsFallback = false
     /// The key version from this agent's last write to `/sync`. DCS reads with an older version are ignored. A DCS
     /// restore does not block progress, because the agent then resets the whole `SynchronousReplication` state.
     package private(set) var lastWrittenSyncKeyVersion: KeyVersion?
@@ -148,6 +106,7 @@ package struct SynchronousReplication: Sendable, Hashable {
 
     /// Returns the next step. `view` must not contain other clients that stream under a member's name.
     private mutating func nextStepIgnoringOtherClients(_ input: StepInput) -> Step {
+        keepsFallback = false
         if let last = lastWrittenSyncKeyVersion?.number, let read = input.sync.version?.number, read < last {
             return .waitForStandbys
         }
@@ -182,9 +141,20 @@ package struct SynchronousReplication: Sendable, Hashable {
         if !countsVotes { picked += Self.departingStandbys(input, replacedBy: picked, stalled: stalled) }
         if !picked.isEmpty { isAwaitingFirstStandby = false }
         lacksRequiredStandby = false
-        guard picked.isEmpty, input.settings.isSynchronousModeStrict else { return nextStep(input, towards: picked) }
+        guard input.settings.isSynchronousModeStrict,
+            picked.allSatisfy({ stalled.contains($0.lowercasedApplicationName) })
+        else { return nextStep(input, towards: picked) }
         let unlisted = streamingMembers.standbyNames(input)
-        lacksRequiredStandby = unlisted == nil
+        lacksRequiredStandby = picked.isEmpty && unlisted == nil
+        let working = (unlisted?.names ?? []).filter { !stalled.contains($0.lowercasedApplicationName) }
+        if input.keepsListedMembers(whileStreaming: working) {
+            keepsFallback = lacksRequiredStandby && input.sync.fallback != nil
+            if !input.sync.standbys.isEmpty {
+                let step = nextStep(input, towards: input.sync.standbys)
+                return step == .waitForStandbys ? .noChangeNeeded : step
+            }
+        }
+        if !picked.isEmpty { return nextStep(input, towards: picked) }
         guard let unlisted, !input.settings.usesWildcardInStrictMode else { return nextStepWithoutStandby(input) }
         return nextStep(input, waitingForUnlisted: unlisted)
     }
@@ -208,8 +178,7 @@ package struct SynchronousReplication: Sendable, Hashable {
             ? .noChangeNeeded : .setSynchronousStandbyNames(desired)
     }
 
-    /// Returns the next step in strict mode while no eligible standby is streaming. A lost standby leaves `/sync`,
-    /// because it might return with older data.
+    /// Returns the next step in strict mode while no eligible standby is streaming, and `/sync` retains none.
     private mutating func nextStepWithoutStandby(_ input: StepInput) -> Step {
         let inForce = namesCache.parse(input.status.standbyNames)
         func canBeSynchronous(_ name: MemberName) -> Bool {

@@ -90,7 +90,10 @@ extension SynchronousReplication {
         )
         let (desired, policy) = (input.settings.synchronousNodeCount, input.sitePolicy)
         func ordered(_ members: [Member]) -> [Member] {
-            policy.ordered(members.filter { !input.members.isLeaving($0) }) + members.filter(input.members.isLeaving)
+            // Whatever its site, a standby that cannot be promoted comes last, or nobody could take over (V5-023, V5-024).
+            let staying = policy.ordered(members.filter { !input.members.isLeaving($0) })
+            return staying.filter(\.isEligibleForPromotion) + staying.filter { !$0.isEligibleForPromotion }
+                + members.filter(input.members.isLeaving)
         }
         guard input.settings.synchronousMode == .quorum else {
             return ordered(promotable + others).prefix(desired).map(\.name)

@@ -35,6 +35,8 @@ final class SyncPlanner {
     var lastWrittenSyncKeyVersion: KeyVersion? { plan.lastWrittenSyncKeyVersion }
     /// Whether this leader has attempted to change the synchronous replication state since the last ``reset()``.
     var hasAttemptedChange: Bool { plan.hasAttemptedSyncKeyWrite }
+    /// See ``SynchronousReplication/keepsFallback``.
+    var keepsFallback: Bool { plan.keepsFallback }
     /// Whether this standby has set the `synchronous_standby_names` that it needs after a promotion.
     var hasStandbyNamesForPromotion: Bool { plan.isPreparedForPromotion }
 

@@ -114,14 +114,16 @@ final class SyncReplicationManager {
             }
             guard let status = await queryStatus() else { return retryDelay }
             var step = syncPlanner.nextStep(in: state, status: status)
-            if state.sync.fallback != nil, state.sync.leader == me, endsFallback(step) {
+            let keptFallback = syncPlanner.keepsFallback ? state.sync.fallback : nil
+            if state.sync.fallback != keptFallback, state.sync.leader == me, endsFallback(step) {
                 step = .writeSyncKey(state.sync.unversioned, because: .invalidatingPendingWrite)
             }
             switch step {
             case .noChangeNeeded: return nil
             case .restoreConfiguredStandbyNames: return await restoreConfiguredStandbyNames() ? nil : .seconds(1)
-            case .writeSyncKey(let sync, let cause):
-                guard await publish(sync.withoutFallback, replacing: state.sync, because: cause) else {
+            case .writeSyncKey(var sync, let cause):
+                sync.fallback = keptFallback
+                guard await publish(sync, replacing: state.sync, because: cause) else {
                     await resumeCommitsWithoutDCS()
                     return .seconds(1)
                 }
@@ -134,7 +136,7 @@ final class SyncReplicationManager {
         return nil
     }
 
-    /// A ``SyncFallback`` holds only while commits wait for the standbys of the promotion.
+    /// A ``SyncFallback`` holds only while commits wait for the standbys of the promotion, or for the placeholder.
     private func endsFallback(_ step: SynchronousReplication.Step) -> Bool {
         switch step {
         case .writeSyncKey: false

@@ -71,7 +71,7 @@ extension Member {
         #expect(selected(input) == quorum)
     }
 
-    @Test(arguments: [(1, "b"), (3, "bcd"), (4, "abcd"), (5, "abcde")])
+    @Test(arguments: [(1, "d"), (3, "bcd"), (4, "abcd"), (5, "abcde")])
     func `balanced selects in rounds`(count: Int, expected: String) {
         var input = input(.balanced)
         input.settings.synchronousNodeCount = count
@@ -93,15 +93,33 @@ extension Member {
     }
 
     @Test(arguments: [SynchronousMode.on, .quorum])
-    func `strict mode replaces a failed standby with the placeholder`(mode: SynchronousMode) throws {
+    func `strict mode keeps a failed standby, unless it is not allowed to be one`(mode: SynchronousMode) throws {
         func names(_ name: MemberName) -> String { mode == .on ? name.text : "ANY 1 (\(name))" }
         var failed = input(.remoteOnly, streaming: "c", listed: ["d"], names: names("d"))
         failed.settings.synchronousMode = mode
         var healthy = failed
         healthy.status.streams.append(.of("d"))
-        #expect(try settle(failed, after: healthy) == ([], names(.strictModePlaceholder)))
-        // A restarted agent can keep waiting for that member, but must also remove it from /sync.
-        #expect(try settle(failed).0.isEmpty)
+        #expect(try settle(failed, after: healthy) == (["d"], names("d")))
+        #expect(try settle(failed) == (["d"], names("d")))
+
+        // A host that has lost power closes no connection, so its member key can expire first.
+        var expired = healthy
+        expired.members.removeAll { $0.name == "d" }
+        #expect(try settle(expired, after: healthy) == (["d"], names("d")))
+
+        for changed in [Member.replica("d").located(in: "dc3").tagged("nosync"), .replica("d").located(in: "dc2")] {
+            failed.members[3] = changed
+            #expect(try settle(failed, after: healthy) == ([], names(.strictModePlaceholder)))
+        }
+    }
+
+    @Test(arguments: [CrossSiteMode.preferRemote, .preferLocal, .balanced], [SynchronousMode.on, .quorum])
+    func `a promotable replica precedes a nofailover replica in any site`(sites: CrossSiteMode, mode: SynchronousMode) {
+        var input = input(sites, streaming: "cd")
+        input.settings.synchronousMode = mode
+        let preferred = sites == .preferLocal ? 2 : 3
+        input.members[preferred] = input.members[preferred].tagged("nofailover")
+        #expect(selected(input) == (sites == .preferLocal ? "d" : "c"))
     }
 
     @Test func `the first commits after a promotion wait for another site`() {

@@ -59,7 +59,7 @@ import Testing
     {
         var leader = Leader(mode, isStrict: isStrict)
         try leader.settle([.replica("beta")], streaming: ["beta"])
-        try leader.settle([replica("beta", .crashed)], streaming: [])
+        try leader.settle([replica("beta", .crashed).tagged("nosync")], streaming: [])
         #expect(leader.listed.isEmpty)
         try leader.settle([awaitingSnapshot], streaming: ["beta"], at: 99)
         #expect(leader.listed.isEmpty && leader.names.waitsFor("beta"))
@@ -99,9 +99,24 @@ import Testing
     }
 
     @Test(arguments: modes)
+    func `in strict mode the last standby stays listed until another member streams`(mode: SynchronousMode) throws {
+        var leader = Leader(mode)
+        try leader.settle([.replica("beta")], streaming: ["beta"])
+        for (members, streaming) in [([], ["beta"]), ([], []), ([replica("beta", .starting)], ["beta"])]
+            as [([Member], [MemberName])]
+        {
+            try leader.settle(members, streaming: streaming)
+            #expect(leader.listed == ["beta"] && leader.names.names == ["beta"])
+        }
+        try leader.settle([.replica("gamma")], streaming: ["gamma"])
+        #expect(leader.listed == ["gamma"] && leader.names.names == ["gamma"])
+    }
+
+    @Test(arguments: modes)
     func `an unlisted member must catch up again before it is listed`(mode: SynchronousMode) throws {
         var leader = Leader(mode)
         try leader.settle([.replica("beta")], streaming: ["beta"])
+        try leader.settle([replica("beta", .starting), replica("gamma", .starting)], streaming: ["gamma"])
         try leader.settle([replica("beta", .starting)], streaming: ["beta"], at: 50)
         try leader.settle([.replica("beta")], streaming: ["beta"], at: 50)
         #expect(leader.listed.isEmpty)
@@ -112,7 +127,7 @@ import Testing
     @Test(arguments: modes)
     func `a member whose key has expired confirms commits whenever it streams`(mode: SynchronousMode) throws {
         var leader = Leader(mode)
-        try leader.settle([.replica("beta")], streaming: ["beta"])
+        try leader.settle([replica("beta", .starting)], streaming: ["beta"])
         try leader.settle([], streaming: ["beta"])
         #expect(leader.listed.isEmpty && leader.names.waitsFor("beta"))
         try leader.settle([], streaming: [])
@@ -134,7 +149,7 @@ import Testing
     @Test(arguments: modes)
     func `a restarted agent keeps the member that commits wait for, even without a slot`(mode: SynchronousMode) throws {
         var leader = Leader(mode)
-        try leader.settle([.replica("beta")], streaming: ["beta", "barman"])
+        try leader.settle([replica("beta", .starting)], streaming: ["beta", "barman"])
         try leader.settle([], streaming: ["beta", "barman"])
         leader.machine = SynchronousReplication()
         try leader.settle([], streaming: ["beta", "barman"])
