@@ -68,6 +68,15 @@ package struct WALReader {
         }
     }
 
+    /// Returns whether a record begins at ``position``, and is too long to end at or before `end`.
+    package mutating func isNextRecordIncomplete(at end: LSN) -> Bool {
+        var start = position.rawValue
+        if start % pageSize == 0 { start += readPageHeader(at: start)?.length ?? 0 }
+        guard start < end.rawValue, var cursor = read(start, 4).map({ ByteCursor($0) }) else { return false }
+        let pageHeaders = ((end.rawValue - 1) / pageSize - start / pageSize) * 24
+        return start + pageHeaders + UInt64(cursor.next(UInt32.self)) > end.rawValue
+    }
+
     /// Skips damaged or missing WAL by moving to the next page whose first record is valid. Returns false, without
     /// moving, if no such page begins before `limit`.
     package mutating func skipGap(before limit: LSN) -> Bool {

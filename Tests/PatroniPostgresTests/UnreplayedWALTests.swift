@@ -1,5 +1,6 @@
 // A replica that is restarted with WAL on disk that it has confirmed but not replayed.
 
+import Glibc
 import PatroniClusterModel
 import PatroniPlatform
 import SystemPackage
@@ -15,6 +16,28 @@ import Testing
             let replica = try await TestServer(standbyOf: server)
             do { try await restartWithBacklog(replica, of: server, postmaster) } catch { Issue.record(error) }
             await replica.remove()
+        }
+    }
+
+    @Test func `the rest of the received WAL is ignored only if it is an incomplete record`() async throws {
+        try await withServer { server in
+            _ = try await server.start()
+            let inspector = ServerInspector(server.settings, .heartbeat)
+            func emit(_ bytes: Int) async throws -> LSN {
+                let sql = "SELECT pg_logical_emit_message(false, 'p', repeat('x', \(bytes))) AS lsn"
+                return try #require(try await inspector.query(sql, by: soon()).first?.lsn("lsn"))
+            }
+            let (complete, end) = (try await emit(20000), try await emit(40000))
+            _ = try await inspector.query("CHECKPOINT", by: soon())
+            let wal = FilePath(server.data + "/pg_wal")
+            let received = LSN(end.rawValue / 8192 * 8192 - 8192)
+            let files = try WALDirectory(wal, timelines: [Timeline(1)])
+            let segment = wal.appending(try #require(files.fileName(of: files.segment(of: received))))
+            try #require(truncate(segment.string, off_t(received.rawValue % files.segmentSize)) == 0)
+
+            let replayed = LastWALRecord(timeline: Timeline(1), end: complete)
+            #expect(UnreplayedWALScanner.findLastRecord(in: wal, after: replayed, receivedUpTo: received) == replayed)
+            #expect(UnreplayedWALScanner.findLastRecord(in: wal, after: replayed, receivedUpTo: end) == nil)
         }
     }
 

@@ -7,9 +7,10 @@ import PatroniSupport
 ///
 /// Patroni and version 1.0.0 ignore the field, and so elect nobody.
 package struct SyncFallback: Sendable, Hashable, Codable {
+    /// A member that had every acknowledged commit before the promotion. If the new leader succeeds itself, it is a standby.
     package var formerLeader: MemberName
     package var quorum: Int
-    /// The standbys of the former leader, without the new leader.
+    /// The other voters, without the new leader.
     package var standbys: [MemberName]
     /// On Kubernetes, the field can outlast a write by a member that ignores it. It applies only to this leader.
     var newLeader: MemberName
@@ -21,6 +22,13 @@ package struct SyncFallback: Sendable, Hashable, Codable {
         guard let leader = old.leader, old.hasStandby(newLeader) else { return nil }
         (formerLeader, quorum, self.newLeader) = (leader, old.quorum, newLeader)
         standbys = old.standbys.filter { !$0.matches(newLeader) }.sorted()
+    }
+
+    /// Creates a fallback for a new leader whose commits any one of `confirming` can confirm, so that all members must vote.
+    package init(formerLeader: MemberName, newLeader: MemberName, confirming: [MemberName]) {
+        (self.formerLeader, self.newLeader) = (formerLeader, newLeader)
+        standbys = confirming.filter { !$0.matches(formerLeader) }.sorted()
+        quorum = standbys.count
     }
 
     /// The value is stored as a string, because a Kubernetes annotation is one.

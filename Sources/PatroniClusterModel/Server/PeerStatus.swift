@@ -74,6 +74,8 @@ package struct PeerResponse: Sendable, Hashable, Codable {
     /// Patroni and older builds do not report it.
     package var replacedData: ReplacedData?
     package var replayedPosition: LSN?
+    /// See ``StandbyProgress/lastRecord``. Patroni does not report it.
+    package var lastRecord: LastWALRecord?
     /// See ``StandbyProgress/isReplayBlocked``. Patroni and older builds do not report it.
     package var isReplayBlocked: Bool?
     /// Whether the member was the leader, was rebooted or fenced, and has not been replaced. Patroni and older
@@ -90,6 +92,7 @@ package struct PeerResponse: Sendable, Hashable, Codable {
             systemIdentifier
         case failsafePromiseRecipient = "failsafeLeader", site, isUnconfirmedClone, syncBeforeDCSRestore, replacedData
         case replayedPosition, isReplayBlocked, isRecoveringAsLeader, hasNeverReachedDCS, state, hasFailedPromotion
+        case lastRecord
     }
 
     package init(
@@ -121,6 +124,7 @@ package struct PeerResponse: Sendable, Hashable, Codable {
         isInRecovery = recovering
         position = wal == nil ? nil : LSN(number: recovering ? max(received, replayed) : written ?? 0)
         replayedPosition = wal?["replayed_location"]?.int.flatMap(LSN.init(number:))
+        lastRecord = LastWALRecord(json: page["last_record"])
         isReplayBlocked = page["replay_blocked"]?.bool
         isRecoveringAsLeader = page["recovering_leader"]?.bool
         hasFailedPromotion = page["promotion_failed"]?.bool

@@ -155,13 +155,15 @@ package struct StandbyProgress: Sendable, Hashable, Codable {
     /// The end of the WAL in `pg_wal`, if it is beyond `replayed`. The replica might already have acknowledged this WAL
     /// to the primary. After a restart, however, PostgreSQL reports no received LSN until this WAL is replayed.
     package var endOfLocalWAL: LSN?
+    /// The last complete record in `pg_wal`. It is nil if the replay has reached ``position``, or if WAL is still arriving.
+    package var lastRecord: LastWALRecord?
     /// Whether the replay is waiting for a conflicting query to end.
     package var isReplayBlocked: Bool?
 
     private enum CodingKeys: String, CodingKey {
         case received, replayed, replicationState, upstream, isReplayPaused, replayedTimestamp, latestUpstreamLSN =
             "latestUpstreamEnd"
-        case endOfLocalWAL, isReplayBlocked
+        case endOfLocalWAL, isReplayBlocked, lastRecord
     }
 
     package init(

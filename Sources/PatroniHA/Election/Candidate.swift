@@ -14,6 +14,8 @@ struct Candidate: Sendable, Hashable {
     var timeline: Timeline?
     var systemIdentifier: SystemIdentifier?
     var replayedLSN: LSN?
+    /// Nil if the member has WAL to replay, and has not reported its last record.
+    var lastRecord: LastWALRecord?
     var isReceivingWAL: Bool
     /// False for a voter that is about to disconnect from the former leader, and can confirm further commits until then.
     var hasFinalLSN = true
@@ -66,6 +68,10 @@ struct Candidate: Sendable, Hashable {
         server = status.server
         (timeline, systemIdentifier) = (response?.timeline, response?.systemIdentifier)
         replayedLSN = response?.replayedPosition
+        lastRecord = response?.lastRecord
+        if lastRecord == nil, let timeline, let replayedLSN, replayedLSN == server.position {
+            lastRecord = LastWALRecord(timeline: timeline, end: replayedLSN)
+        }
         isReceivingWAL = response?.isReceivingWAL == true && server.position != nil
         isUnconfirmedClone = response?.isUnconfirmedClone == true
         isRebuilding = member?.rebuild?.step == .replay

@@ -133,6 +133,7 @@ extension Situation {
             hasWatchdogFailed: watchdogProblem != nil, isReceivingWAL: runningServer?.isStreaming == true)
         (response.systemIdentifier, response.site) = (systemIdentifier, observation.site)
         response.replayedPosition = runningServer?.standby?.replayed
+        response.lastRecord = runningServer?.standby?.lastRecord
         response.isUnconfirmedClone = observation.isUnconfirmedClone
         response.isRecoveringAsLeader = isReturningLeader
         response.hasFailedPromotion = ruleState.hasFailedPromotion(at: observation.now)

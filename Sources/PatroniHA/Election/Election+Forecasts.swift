@@ -22,6 +22,7 @@ extension Election {
         // Streaming replicas are queried at different times, so the difference between their LSNs means nothing yet.
         for (index, other) in candidates.enumerated() where other.isReceivingWAL && candidate.isReceivingWAL {
             election.candidates[index].server = .replica(candidate.lsn)
+            election.candidates[index].lastRecord = candidate.lastRecord
         }
         return election.reason(against: candidate)?.promotionObstacle(of: name, in: election)
     }
@@ -51,7 +52,7 @@ extension Election {
         for (index, candidate) in candidates.enumerated() where candidate.isReplica {
             election.candidates[index].server = .replica(required.leaderLSN)
             election.candidates[index].timeline = required.recordedTimeline
-            election.candidates[index].replayedLSN = nil
+            (election.candidates[index].replayedLSN, election.candidates[index].lastRecord) = (nil, nil)
         }
         return election
     }

@@ -104,16 +104,41 @@ package struct Election: Sendable {
     /// Counts the standbys in `key` whose WAL the candidate contains, including the candidate. Any `quorum + 1` standbys
     /// together have every acknowledged commit, and so does the key's leader alone. A voter need not be promotable.
     private func votes(for candidate: Candidate, under key: SyncState, isLost: Bool) -> Int {
-        let own = required.timeline(of: candidate)
         var votes = 0
         for voter in replicas where !voter.isUnconfirmedClone {
-            let theirs = required.timeline(of: voter)
-            // An older timeline can have commits beyond the candidate's LSN, unless the DCS has lost the promotion too.
-            guard theirs <= own, voter.lsn <= candidate.lsn || isLost && theirs < own else { continue }
-            if key.leader?.matches(voter.name) == true, theirs == own || isLost { return .max }
+            guard hasCommits(of: voter, candidate, isLost: isLost) else { continue }
+            let isOnSameTimeline = required.receivedTimeline(of: voter) == required.receivedTimeline(of: candidate)
+            if key.leader?.matches(voter.name) == true, isOnSameTimeline || isLost { return .max }
             if key.hasStandby(voter.name), voter.hasFinalLSN || voter.name == candidate.name { votes += 1 }
         }
         return votes
+    }
+
+    /// Whether the candidate has every commit that the voter has confirmed.
+    private func hasCommits(of voter: Candidate, _ candidate: Candidate, isLost: Bool) -> Bool {
+        let (own, theirs) = (required.receivedTimeline(of: candidate), required.receivedTimeline(of: voter))
+        if !isLost, let newest = required.timelineOfFailedLeader, theirs < newest, voter.name != candidate.name {
+            if voter.lastRecord == nil {
+                // The WAL that the voter has yet to replay might be on that timeline.
+                if own < newest { return false }
+            } else if required.usesFallback, own == newest || required.isFormerLeaderInFallback(candidate) {
+                // The voter has confirmed nothing since the promotion, and the candidate has all earlier commits.
+                return true
+            }
+        }
+        // An older timeline can have commits beyond the candidate's LSN, unless the DCS has lost the promotion too.
+        return theirs <= own && endOfRecords(of: voter) <= endOfRecords(of: candidate) || isLost && theirs < own
+    }
+
+    /// The end of the candidate's last complete record. A received LSN can lie inside a record, which a promotion discards.
+    /// If the candidate has not reported its last record, a member that has received as much shows where that record ends.
+    private func endOfRecords(of candidate: Candidate) -> LSN {
+        if let last = candidate.lastRecord { return last.end }
+        let witness = candidates.first { other in
+            other.lastRecord.map { $0.timeline == candidate.timeline && $0.end <= candidate.lsn } == true
+                && candidate.lsn <= other.lsn && other.systemIdentifier == candidate.systemIdentifier
+        }
+        return witness?.lastRecord?.end ?? candidate.lsn
     }
 
     /// The replicas whose LSNs belong to the cluster's database.
@@ -161,7 +186,7 @@ package struct Election: Sendable {
             let timeline = required.timeline(of: candidate)
             let limit = validSyncKey != nil || hasDCSLostChanges && !hasRemoteUpstream ? nil : required.recordedTimeline
             return required.comparesTimelines ? Int64(min(timeline, limit ?? timeline).rawValue) : 0
-        case .lsn: return comparableLSN(of: candidate).number
+        case .lsn: return endOfRecords(of: candidate).number
         case .pod: return candidate.isInDisruptedPod ? 0 : 1
         case .returningLeader: return candidate.isReturningLeader ? 1 : 0
         case .site:
@@ -172,12 +197,6 @@ package struct Election: Sendable {
         case .priority: return Int64(candidate.priority)
         case .backlog: return replicas.allSatisfy { $0.backlog != nil } ? -Int64(candidate.backlog ?? 0) : 0
         }
-    }
-
-    /// A crashed primary's WAL can end inside a record, which only the received LSN of its replicas includes.
-    private func comparableLSN(of candidate: Candidate) -> LSN {
-        candidates.first { $0.isReturningLeader && $0.isReplica && $0.lsn == candidate.replayedLSN }?.lsn
-            ?? candidate.lsn
     }
 
     private func decidingCriterion(_ one: Candidate, _ other: Candidate, among criteria: [Criterion]) -> Criterion? {

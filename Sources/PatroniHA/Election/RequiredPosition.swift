@@ -12,6 +12,8 @@ struct RequiredPosition: Sendable, Hashable {
     let recordedTimeline: Timeline
     /// The newest timeline that the DCS has recorded or reserved, if `/sync` determines the winner.
     private let newestKnownTimeline: Timeline?
+    /// The same timeline, unless the leader in `/sync` still holds the lock. It might only have been reserved.
+    let timelineOfFailedLeader: Timeline?
     /// The timeline that `/history` recorded before the DCS lost changes. It is nil if the DCS has lost none.
     var timelineBeforeRollback: Timeline?
     var allowsOlderTimeline: Bool
@@ -34,6 +36,7 @@ struct RequiredPosition: Sendable, Hashable {
         recordedTimeline = cluster.timeline ?? Timeline(1)
         sync = settings.isSynchronous ? cluster.sync : .none
         newestKnownTimeline = sync.isEmpty ? nil : cluster.newestTimeline
+        timelineOfFailedLeader = cluster.leaderName == sync.leader ? nil : newestKnownTimeline
         allowsOlderTimeline = settings.allowsOlderTimeline
         requiresKnownTimeline = settings.checkTimeline
         (leaderLSN, maximumLag) = (cluster.status.leaderLSN ?? .zero, settings.maximumLagOnFailover)
@@ -44,6 +47,21 @@ struct RequiredPosition: Sendable, Hashable {
     func timeline(of candidate: Candidate) -> Timeline {
         let timeline = candidate.timeline ?? recordedTimeline
         return candidate.hasConflictingTimeline ? Timeline(timeline.rawValue - 1) : timeline
+    }
+
+    /// Returns the timeline of the candidate's last record, or the one that it is replaying if that record is unknown.
+    func receivedTimeline(of candidate: Candidate) -> Timeline {
+        guard let last = candidate.lastRecord, last.timeline != candidate.timeline else {
+            return timeline(of: candidate)
+        }
+        return max(last.timeline, timeline(of: candidate))
+    }
+
+    /// Whether the members vote by the ``SyncFallback`` in `/sync`.
+    var usesFallback: Bool { sync.fallback != nil && !sync.standbys.isEmpty }
+
+    func isFormerLeaderInFallback(_ candidate: Candidate) -> Bool {
+        usesFallback && sync.fallback?.formerLeader.matches(candidate.name) == true && !candidate.isUnconfirmedClone
     }
 
     /// Returns a reason if a restore or a major upgrade has replaced the candidate's data.
@@ -83,12 +101,8 @@ struct RequiredPosition: Sendable, Hashable {
         if let recorded = timelineBeforeRollback, let own = candidate.timeline, own < recorded {
             return .olderTimeline(own: own, recorded: recorded)
         }
-        // Once its successor might have been promoted, a former leader's LSN cannot be compared with those of the voters.
-        if sync.fallback?.formerLeader == candidate.name, !sync.standbys.isEmpty, let newestKnownTimeline,
-            timeline(of: candidate) < newestKnownTimeline
-        {
-            return .olderTimeline(own: candidate.timeline, recorded: newestKnownTimeline)
-        }
+        // The votes prove that no commit was acknowledged on the later timeline.
+        if isFormerLeaderInFallback(candidate), !requiresKnownTimeline, !requiresFinalWAL { return nil }
         guard recordedTimeline > Timeline(1), !isLeaderInSyncKey(candidate) else { return nil }
         let isRefused =
             candidate.timeline == nil
@@ -121,15 +135,39 @@ struct RequiredPosition: Sendable, Hashable {
     /// might be an old copy, or if the DCS has no record of that WAL.
     private func mustContain(walOf other: Candidate, _ candidate: Candidate) -> Bool {
         guard comparesTimelines else { return false }
+        return isClone(candidate, behind: other) || isRestoredBackup(candidate, behind: other)
+            || isLeaderThatLostWAL(candidate, behind: other) || hasPromotionLostByDCS(other, unlike: candidate)
+            || hasWALOnUnrecordedTimeline(other, unlike: candidate)
+    }
+
+    private func isBehind(_ candidate: Candidate, _ other: Candidate) -> Bool {
+        timeline(of: other) >= timeline(of: candidate) && other.lsn > candidate.lsn
+    }
+
+    /// The data was replaced after `/sync` had listed the candidate.
+    private func isClone(_ candidate: Candidate, behind other: Candidate) -> Bool {
+        candidate.isUnconfirmedClone && isBehind(candidate, other)
+    }
+
+    /// The data was replaced while the cluster had no leader.
+    private func isRestoredBackup(_ candidate: Candidate, behind other: Candidate) -> Bool {
+        candidate.wasRestoredWithoutLeader && other.isPromotable && isBehind(candidate, other)
+    }
+
+    /// A leader that is exempt from the lag limit and still exceeds it might have lost WAL.
+    private func isLeaderThatLostWAL(_ candidate: Candidate, behind other: Candidate) -> Bool {
+        candidate.lsn.lag(behind: leaderLSN) > maximumLag && other.isPromotable && isBehind(candidate, other)
+            && (sync.isEmpty || sync.contains(other.name))
+    }
+
+    /// The DCS has lost changes, and `other` has followed a promotion that the candidate lacks.
+    private func hasPromotionLostByDCS(_ other: Candidate, unlike candidate: Candidate) -> Bool {
+        timelineBeforeRollback != nil && other.isPromotable && timeline(of: other) > timeline(of: candidate)
+    }
+
+    /// A timeline that the DCS has never recorded shows that `/sync` is outdated.
+    private func hasWALOnUnrecordedTimeline(_ other: Candidate, unlike candidate: Candidate) -> Bool {
         let (own, theirs) = (timeline(of: candidate), timeline(of: other))
-        if theirs >= own, other.lsn > candidate.lsn {
-            if candidate.isUnconfirmedClone || candidate.wasRestoredWithoutLeader && other.isPromotable { return true }
-            // A leader that is exempt from the lag limit and still exceeds it might have lost WAL.
-            let isExempt = candidate.lsn.lag(behind: leaderLSN) > maximumLag
-            if isExempt, other.isPromotable, sync.isEmpty || sync.contains(other.name) { return true }
-        }
-        if timelineBeforeRollback != nil, other.isPromotable, theirs > own { return true }
-        // A timeline that the DCS has never recorded shows that `/sync` is outdated.
         guard let newestKnownTimeline, theirs > newestKnownTimeline, other.lsn > candidate.lsn else { return false }
         if theirs == own { return !candidate.isReceivingWAL || candidate.lsn.lag(behind: other.lsn) > maximumLag }
         return theirs > own || candidate.parentTimeline ?? theirs != theirs

@@ -86,14 +86,15 @@ enum DCSOutageRules {
                 """
                 If the DCS is unreachable and PostgreSQL is stopped, the agent starts PostgreSQL read-only. This \
                 applies only if PostgreSQL was stopped by a demotion or was already down when the agent started \
-                (HA-140).
+                (HA-140). A primary that was shut down cleanly first waits ttl for the DCS, because a read-only start \
+                empties the unlogged tables.
                 """
             ) { situation in
                 guard situation.server == .stopped,
                     situation.ruleState.role == .demoted || wasPostgresStoppedAtAgentStart(situation),
                     situation.job == nil,
                     situation.ruleState.startFailure.flatMap(situation.remainingBackoff) == nil,
-                    situation.controlData != nil
+                    situation.controlData != nil, !mightContinueAsPrimary(situation)
                 else { return nil }
                 return .act(.startJob(.start(.standby(.nobody))), because: .startingReadOnlyWithoutDCS)
             },
@@ -115,6 +116,12 @@ enum DCSOutageRules {
     private static func wasPostgresStoppedAtAgentStart(_ situation: Situation) -> Bool {
         situation.ruleState.hasSeenPostmaster != true && situation.remainingLease == .zero
             && situation.ruleState.bootstrap == .inactive
+    }
+
+    /// See ``CleanRestart``. After a reboot, the DCS can start later than the agent.
+    private static func mightContinueAsPrimary(_ situation: Situation) -> Bool {
+        situation.ruleState.role == .primary && situation.controlData?.state == .shutDown
+            && situation.hasElapsed(lessThan: situation.settings.ttl, since: situation.ruleState.stoppedSince)
     }
 
     /// Whether PostgreSQL accepts writes or is about to. A cluster that is being bootstrapped is exempt, because no

@@ -22,13 +22,14 @@ package struct LeaderRaceSnapshot: Sendable, Hashable {
     package private(set) var syncAtRace: SyncState?
     /// The value that this member wrote to `/sync` when it took the leader lock in a sealed failover.
     package private(set) var syncWrittenInSealedFailover: SyncState?
+    private let reservedTimeline: Timeline?
     /// Whether a later DCS read has shown that this member holds the lock.
     private var hasDCSConfirmedLock = false
 
     /// Creates the snapshot from the cluster state on which the leader race is decided.
     package init(_ cluster: Cluster?) {
         leaderProgress = LeaderProgress(timeline: cluster?.timeline, position: cluster?.status.leaderLSN)
-        syncAtRace = cluster?.sync
+        (syncAtRace, reservedTimeline) = (cluster?.sync, cluster?.newestReservedTimeline)
     }
 
     /// Whether the DCS must still be checked for another member that was the leader after the race.
@@ -46,6 +47,15 @@ package struct LeaderRaceSnapshot: Sendable, Hashable {
             return "the leader LSN changed from \(text(leaderProgress.position)) to \(text(cluster.status.leaderLSN))"
         }
         return nil
+    }
+
+    /// Like ``evidenceOfInterveningLeader(in:)``, for a winner that starts as the primary without a promotion. It has no
+    /// conditional write of `/sync` that would detect another leader.
+    package func evidenceAgainstContinuingTimeline(in cluster: Cluster) -> String? {
+        guard needsCheckForInterveningLeader else { return nil }
+        if let syncAtRace, syncAtRace.leader != cluster.sync.leader { return "the leader in /sync changed" }
+        if cluster.newestReservedTimeline != reservedTimeline { return "a timeline ID was reserved" }
+        return evidenceOfInterveningLeader(in: cluster)
     }
 
     /// Records that no other member has been the leader since the race. This stays true for as long as this member

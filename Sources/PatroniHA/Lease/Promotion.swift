@@ -108,14 +108,17 @@ package struct Promotion: Sendable, Hashable {
         /// In strict mode, the members that can confirm the first commits if `/sync` retains no standby. It is nil if
         /// commits wait for `*` instead.
         private var possibleStandbys: [MemberName]?
+        /// In strict mode, another member that has every commit from before the promotion.
+        private var formerLeader: MemberName?
 
         private enum CodingKeys: String, CodingKey {
             case me, isSynchronous, isQuorum, isStrict, sync, supportsQuorumCommit = "canWaitForAny", possibleStandbys
+            case formerLeader
         }
 
         package init(
             me: MemberName, site: Site? = nil, members: [Member] = [], settings: ClusterSettings, sync: SyncState,
-            supportsQuorumCommit: Bool
+            supportsQuorumCommit: Bool, hasDCSLostChanges: Bool = false
         ) {
             self.me = me
             isSynchronous = settings.managesSynchronousStandbys
@@ -132,6 +135,10 @@ package struct Promotion: Sendable, Hashable {
             possibleStandbys = members.filter {
                 !$0.name.matches(me) && $0.tags.canBeSynchronous && policy.allows($0.site)
             }.map(\.name)
+            let old = sync.includingFallback
+            let hasEveryCommit = old.quorum == 0 || old.standbys.count == 1
+            let holders = [old.leader].compactMap(\.self) + (hasEveryCommit ? old.standbys : [])
+            formerLeader = hasDCSLostChanges ? nil : holders.first { !$0.matches(me) }
         }
 
         /// The synchronous replication state after the promotion. In priority mode, `/sync` lists only the new primary
@@ -144,11 +151,17 @@ package struct Promotion: Sendable, Hashable {
         }
 
         /// The value to write to `/sync` before the promotion. If the other voters are one too few for an election, the
-        /// former leader can supply the last vote, because the first commits wait for one of those voters.
+        /// former leader can supply the last vote, because the first commits wait for one of those voters. In strict mode,
+        /// the former leader always stays listed, together with the members that can confirm the first commits.
         package var syncValueToWrite: SyncState {
             var value = syncStateAfterPromotion.sync
             if isQuorum, sync.quorum > 0, sync.quorum == sync.standbys.count - 1 {
                 value.fallback = SyncFallback(replacing: sync, with: me)
+            }
+            if let formerLeader, value.includingFallback.standbys.isEmpty {
+                value.fallback = SyncFallback(
+                    formerLeader: formerLeader, newLeader: me,
+                    confirming: standbyNames.isPlaceholder ? [] : standbyNames.names)
             }
             return value
         }

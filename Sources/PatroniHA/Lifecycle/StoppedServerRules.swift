@@ -156,6 +156,7 @@ enum StoppedServerRules {
                     .startJob(.start(.standby(upstreamInLeaderlessStandbyCluster(situation)))),
                     because: .followingRemoteMember)
             },
+            CleanRestart.rule,
             Rule(
                 "start-as-secondary",
                 """

@@ -68,6 +68,11 @@ final class PostgresLifecycle {
     func start(_ mode: StartMode, isolation: isolated any Actor = #isolation) async throws(JobFailure) {
         switch mode {
         case .primary:
+            if let state = cluster.current,
+                let change = lease.current.raceSnapshot?.evidenceAgainstContinuingTimeline(in: state)
+            {
+                throw JobFailure("another member has been the leader since the election: \(change)")
+            }
             await syncReplication.prepareForPrimaryStart()
             try await suspension.startPrimary(timeout: settings.primaryStartTimeout)
             syncPlanner.beginStandbyReconnectGracePeriod()

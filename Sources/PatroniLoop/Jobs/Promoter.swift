@@ -166,7 +166,8 @@ final class Promoter {
         return .noInterveningLeader(
             Promotion.SynchronousReplicationInputs(
                 me: me, site: config.local.site, members: state?.members ?? [], settings: settings, sync: sync,
-                supportsQuorumCommit: postgres.status.running?.version ?? 0 >= 100_000)
+                supportsQuorumCommit: postgres.status.running?.version ?? 0 >= 100_000,
+                hasDCSLostChanges: cluster.rollbackDetector.rollback != nil)
         )
     }
 

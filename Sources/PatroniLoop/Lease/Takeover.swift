@@ -30,8 +30,8 @@ enum Takeover: Sendable {
                 me: me, site: cluster.member(me)?.site, members: cluster.members, settings: settings, sync: sealed,
                 supportsQuorumCommit: true)
             var value = terms.syncValueToWrite.recording(settings.crossSiteMode)
-            // `pre_promote` can still fail. The promotion removes this fallback before the first commit.
-            if value.includingFallback.standbys.isEmpty { value.fallback = SyncFallback(replacing: old, with: me) }
+            // `pre_promote` can still fail. The promotion replaces this fallback before the first commit.
+            if value.standbys.isEmpty { value.fallback = SyncFallback(replacing: old, with: me) }
             self = .viaSyncKey(value, sealed: sealed, version: version)
         }
     }

@@ -38,6 +38,7 @@ package enum StatusPage {
         out["timeline"] = response.timeline.map { .int(Int64($0.rawValue)) } ?? .null
         if let state = server.standbyProgress?.replicationState { out["replication_state"] = .string(state) }
         if server.standbyProgress?.isReplayBlocked == true { out["replay_blocked"] = true }
+        out["last_record"] = server.standbyProgress?.lastRecord?.json
         if !snapshot.walSenders.isEmpty { out["replication"] = .array(snapshot.walSenders.map(\.json)) }
         return out
     }

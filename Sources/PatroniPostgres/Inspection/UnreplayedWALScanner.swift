@@ -1,4 +1,4 @@
-// The WAL that a restarted replica has on disk and has not replayed yet.
+// The WAL that a replica has on disk and has not replayed yet.
 
 import PatroniClusterModel
 import PatroniPlatform
@@ -12,49 +12,96 @@ import SystemPackage
 actor UnreplayedWALScanner {
     private let directory: FilePath
     private let time: any TimeSource
-    private var scan: (postmasterStart: WallTime?, end: PendingValue<LSN>)?
+    private var scan: (postmasterStart: WallTime?, last: PendingValue<LastWALRecord?>)?
+    private var receivedWAL: (end: LSN, postmasterStart: WallTime?, last: PendingValue<LastWALRecord?>?)?
 
     init(dataDirectory: FilePath, time: any TimeSource) {
         directory = dataDirectory.appending("pg_wal")
         self.time = time
     }
 
-    /// Returns `status` with the last LSN in `pg_wal` added, if the server is a replica whose received LSN is unknown.
-    /// Until the scan finishes, the replica is reported as starting, so that it does not enter an election with too low
-    /// an LSN.
+    /// Returns `status` with the last record in `pg_wal` added, if the server is a replica that has not replayed it. If the
+    /// received LSN is unknown, the replica is reported as starting until the scan finishes, so that it does not enter an
+    /// election with too low an LSN.
     nonisolated func addingEndOfLocalWAL(to status: ServerStatus, by deadline: Moment) async -> ServerStatus {
-        guard var server = status.running, var progress = server.standby, let timeline = server.timeline,
-            progress.received == nil || server.loginRefusal != nil && !progress.isStreaming
-        else { return status }
-        let pending = await startOrReuseScan(
-            from: progress.position, on: timeline, postmasterStart: server.postmasterStartTime)
-        guard let end = await pending.value(by: deadline, time: time) else { return .starting }
-        if end > progress.position { progress.endOfLocalWAL = end }
+        guard var server = status.running, var progress = server.standby, let timeline = server.timeline else {
+            return status
+        }
+        if progress.received == nil || server.loginRefusal != nil && !progress.isStreaming {
+            let pending = await startOrReuseScan(
+                from: progress.position, on: timeline, postmasterStart: server.postmasterStartTime)
+            guard let found = await pending.value(by: deadline, time: time) else { return .starting }
+            guard let last = found, last.end >= progress.position, last.end > progress.replayed else { return status }
+            if last.end > progress.position { progress.endOfLocalWAL = last.end }
+            progress.lastRecord = last
+        } else if progress.position > progress.replayed {
+            let pending = await scanReceivedWAL(progress, on: timeline, postmasterStart: server.postmasterStartTime)
+            progress.lastRecord =
+                await pending?.value(by: min(deadline, time.now + .milliseconds(500)), time: time) ?? nil
+        }
         server.recovery = .standby(progress)
         return .running(server)
     }
 
     private func startOrReuseScan(from position: LSN, on timeline: Timeline, postmasterStart: WallTime?)
-        -> PendingValue<LSN>
+        -> PendingValue<LastWALRecord?>
     {
         // Reuse the previous scan if it is for the same postmaster. If the postmaster's start time is unknown, reuse
         // only a scan that is still running, because a completed scan might be for an earlier postmaster.
-        if let scan, scan.postmasterStart == postmasterStart, postmasterStart != nil || scan.end.resolvedValue == nil {
-            return scan.end
+        if let scan, scan.postmasterStart == postmasterStart, postmasterStart != nil || scan.last.resolvedValue == nil {
+            return scan.last
         }
-        let end = PendingValue<LSN>()
-        scan = (postmasterStart, end)
+        let last = PendingValue<LastWALRecord?>()
+        scan = (postmasterStart, last)
         Task { [directory] in
-            end.resolve(await offPool { Self.findEnd(in: directory, from: position, on: timeline) ?? position })
+            last.resolve(await offPool { Self.findLastRecord(in: directory, from: position, on: timeline) })
         }
-        return end
+        return last
     }
 
-    /// Returns the end of the last complete record that recovery would reach from `position`. Returns nil if there is
-    /// none or the WAL format is unknown. This call blocks, and calls `onRead` after each read of a segment file.
+    /// Scans once for each received LSN. A replica that is streaming is scanned only if it has stopped receiving at a page
+    /// boundary, because a WAL sender splits a record nowhere else.
+    private func scanReceivedWAL(_ progress: StandbyProgress, on timeline: Timeline, postmasterStart: WallTime?)
+        -> PendingValue<LastWALRecord?>?
+    {
+        let end = progress.position
+        let isUnchanged = receivedWAL?.end == end && receivedWAL?.postmasterStart == postmasterStart
+        if isUnchanged, let last = receivedWAL?.last { return last }
+        receivedWAL = (end, postmasterStart, nil)
+        guard !progress.isStreaming || isUnchanged && end.rawValue % 8192 == 0 else { return nil }
+        let last = PendingValue<LastWALRecord?>()
+        receivedWAL?.last = last
+        let replayed = LastWALRecord(timeline: timeline, end: progress.replayed)
+        Task { [directory] in
+            last.resolve(await offPool { Self.findLastRecord(in: directory, after: replayed, receivedUpTo: end) })
+        }
+        return last
+    }
+
+    /// Returns nil unless the rest of the received WAL is proven to be an incomplete record, because a result that is too low
+    /// could let a member win without every commit. This call blocks.
+    static func findLastRecord(in directory: FilePath, after replayed: LastWALRecord, receivedUpTo end: LSN)
+        -> LastWALRecord?
+    {
+        let last = findLastRecord(in: directory, from: replayed.end, on: replayed.timeline) ?? replayed
+        if last.end >= end { return last }
+        guard let wal = try? WALDirectory(directory, timelines: [last.timeline]) else { return nil }
+        var reader = WALReader(wal.header, wal, from: last.end)
+        return reader.isNextRecordIncomplete(at: end) ? last : nil
+    }
+
+    /// Returns the end of ``findLastRecord(in:from:on:onRead:)``. This call blocks.
     static func findEnd(
         in directory: FilePath, from position: LSN, on timeline: Timeline, onRead: @escaping @Sendable () -> Void = {}
     ) -> LSN? {
+        findLastRecord(in: directory, from: position, on: timeline, onRead: onRead)?.end
+    }
+
+    /// Returns the last complete record that recovery would reach from `position`. Returns nil if there is none or the WAL
+    /// format is unknown. This call blocks, and calls `onRead` after each read of a segment file.
+    static func findLastRecord(
+        in directory: FilePath, from position: LSN, on timeline: Timeline, onRead: @escaping @Sendable () -> Void = {}
+    ) -> LastWALRecord? {
         var candidates = [(timeline: timeline, start: position)]
         // The receiver might have followed timeline switches that replay has not reached.
         if let newest = HistoryFile.newest(in: directory),
@@ -66,7 +113,7 @@ actor UnreplayedWALScanner {
         }
         for (timeline, start) in candidates.reversed() {
             guard let wal = try? WALDirectory(directory, timelines: [timeline], onRead: onRead) else { return nil }
-            if let end = findEnd(in: wal, from: start) { return end }
+            if let end = findEnd(in: wal, from: start) { return LastWALRecord(timeline: timeline, end: end) }
         }
         return nil
     }

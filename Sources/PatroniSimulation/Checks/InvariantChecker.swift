@@ -169,9 +169,11 @@ struct InvariantChecker {
             world.recordViolation(
                 .noLostCommits, "\(name) is the leader but lacks acknowledged commits: \(promotion.lostCommits)")
         }
-        if let lastPromotionInTimelineHistory, let log = world.postgresServers[promotion.server].files?.wal,
-            !log.contains(lastPromotionInTimelineHistory),
-            !isManual
+        if let recorded = lastPromotionInTimelineHistory, !isManual,
+            world.postgresServers[promotion.server].files?.wal.contains(recorded) == false,
+            // With synchronous replication, the former leader can replace a successor that has acknowledged nothing.
+            world.dcs.cluster.sync.leader != name
+                || !world.postgresServers.hasAcknowledgedCommits(of: recorded, on: promotion.server)
         {
             world.recordViolation(
                 .noTimelineForks, "\(name) is the leader but its WAL does not contain the recorded history")

@@ -51,6 +51,9 @@ extension ModelPostgresServers {
         if settings.reportsEndOfLocalWAL, progress.received == nil, files.wal.end > replayed {
             progress.endOfLocalWAL = files.wal.end
         }
+        if upstream == nil, progress.position > replayed {
+            progress.lastRecord = LastWALRecord(timeline: files.wal.timeline, end: files.wal.end)
+        }
         return progress
     }
 

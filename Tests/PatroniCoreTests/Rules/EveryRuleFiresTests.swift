@@ -20,7 +20,7 @@ enum EveryRule {
         + DuplicateMemberTests.rows + RestoredDCSTests.rows + UpgradingTests.rows + SuspensionTests.rows
         + ClusterRestoreTests.rows + SiteTests.rows + PlannedHandoverTests.rows + UnfencedLeaderTests.rows
         + OperationPlansTests.rows + RebootedLeaderTests.rows + ReplacedDataTests.rows + DisruptedPodTests.rows
-        + MutualWaitTests.rows
+        + MutualWaitTests.rows + CleanRestartTests.rows
 
     static let names: [String] = Rules.tables.flatMap { table in table.rules.map { "\(table.name)/\($0.name)" } }
 

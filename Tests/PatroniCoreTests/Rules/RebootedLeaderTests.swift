@@ -27,6 +27,10 @@ import Testing
         }
     }
 
+    private static let withIncompleteRecord = PeerStatus.standby("beta", at: 128).with {
+        ($0.replayedPosition, $0.lastRecord) = (LSN(10), LastWALRecord(timeline: Timeline(1), end: LSN(100)))
+    }
+
     static let rows: [Row] = [
         Row(
             "the leader returns although it is tagged nofailover", recovered.tagged("nofailover"),
@@ -40,7 +44,11 @@ import Testing
         Row(
             "the leader keeps its lock although a replica has received the start of an incomplete record",
             Observation.primary.server(.standby(streaming: false)).noLease, memory: { $0.update(with: rebooted) },
-            world: { $0.peers = [.standby("beta", at: 128).with { $0.replayedPosition = LSN(100) }] },
+            world: { $0.peers = [withIncompleteRecord] }, fires: "holding-the-lock/promote", then: .begins(.promote)),
+        Row(
+            "a replica that does not report its last record has the same one as a replica at the same LSN",
+            Observation.primary.server(.standby(streaming: false)).noLease, memory: { $0.update(with: rebooted) },
+            world: { $0.peers = [withIncompleteRecord, .standby("gamma", at: 128)] },
             fires: "holding-the-lock/promote", then: .begins(.promote)),
         Row(
             "the leader releases its lock if a replica has replayed more",

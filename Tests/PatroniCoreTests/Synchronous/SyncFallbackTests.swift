@@ -33,25 +33,86 @@ import Testing
         #expect(valueWritten(after: SyncState(leader: "alpha", standbys: ["beta"])).fallback == nil)
     }
 
-    @Test(
-        arguments: [
-            (alpha: 100, gamma: 100, isReserved: true, winner: "gamma"),
-            (alpha: 200, gamma: 100, isReserved: false, winner: "alpha"),
-            (alpha: 200, gamma: 100, isReserved: true, winner: nil),
-            (alpha: nil, gamma: 100, isReserved: false, winner: nil),
-        ] as [(alpha: UInt64?, gamma: UInt64, isReserved: Bool, winner: MemberName?)])
-    func `the former leader votes, and wins only if its successor cannot have been promoted`(
-        _ row: (alpha: UInt64?, gamma: UInt64, isReserved: Bool, winner: MemberName?)
-    ) {
+    /// A replica that is replaying timeline 1, and whose last record is on `received`. It is unknown if that is nil.
+    private func replica(_ name: MemberName, at lsn: UInt64, received: UInt32? = 1) -> PeerStatus {
+        PeerStatus.standby(name, at: lsn, timeline: 1).with {
+            $0.replayedPosition = LSN(10)
+            $0.lastRecord = received.map { LastWALRecord(timeline: Timeline($0), end: LSN(lsn)) }
+        }
+    }
+
+    /// The winner after beta has written `sync`, reserved timeline 2 and failed.
+    private func winner(
+        by sync: SyncState, _ mode: SynchronousMode = .quorum, hasHistory: Bool = false, among statuses: PeerStatus...
+    ) -> MemberName? {
         var (cluster, settings) = (Cluster(), ClusterSettings())
-        settings.synchronousMode = .quorum
-        (cluster.sync, cluster.newestReservedTimeline) = (
-            valueWritten(after: Self.old), row.isReserved ? Timeline(2) : nil
-        )
-        let statuses: [PeerStatus] = [
-            row.alpha.map { .standby("alpha", at: $0, timeline: 1) } ?? .silent("alpha"), .silent("beta"),
-            .standby("gamma", at: row.gamma, timeline: 1),
-        ]
-        #expect(Election(cluster, settings, statuses: statuses, request: nil, elapsed: nil).winner == row.winner)
+        (settings.synchronousMode, cluster.sync, cluster.newestReservedTimeline) = (mode, sync, Timeline(2))
+        if hasHistory {
+            cluster.history = TimelineHistory(rows: [.init(timeline: Timeline(1), switchpoint: LSN(50), reason: "")])
+        }
+        return Election(cluster, settings, statuses: statuses, request: nil, elapsed: nil).winner
+    }
+
+    private func strictValue(after old: SyncState, _ mode: SynchronousMode, members: MemberName...) -> SyncState {
+        var settings = ClusterSettings()
+        (settings.synchronousMode, settings.isSynchronousModeStrict) = (mode, true)
+        return Promotion.SynchronousReplicationInputs(
+            me: "beta", members: members.map(Member.replica), settings: settings, sync: old, supportsQuorumCommit: true
+        ).syncValueToWrite
+    }
+
+    @Test func `a timeline that was only reserved disqualifies nobody`() {
+        let sync = valueWritten(after: Self.old)
+        #expect(winner(by: sync, among: replica("alpha", at: 200), replica("gamma", at: 100)) == "alpha")
+        #expect(winner(by: sync, among: replica("alpha", at: 100), replica("gamma", at: 150)) == "gamma")
+        #expect(winner(by: sync, among: replica("gamma", at: 100)) == nil)
+    }
+
+    @Test func `a voter with WAL of the new timeline wins, even if the former leader has a higher LSN`() {
+        let (sync, alpha) = (valueWritten(after: Self.old), replica("alpha", at: 200))
+        #expect(winner(by: sync, among: alpha, replica("gamma", at: 100, received: 2)) == "gamma")
+        #expect(winner(by: sync, among: alpha, replica("gamma", at: 100, received: nil)) == nil)
+    }
+
+    @Test func `without a fallback, a voter's unreplayed timeline counts too`() {
+        let (sync, alpha) = (SyncState(leader: "beta", standbys: ["gamma"]), replica("alpha", at: 200))
+        #expect(winner(by: sync, among: alpha, replica("gamma", at: 100, received: 2)) == "gamma")
+        #expect(winner(by: sync, among: alpha, replica("gamma", at: 100, received: nil)) == "gamma")
+    }
+
+    @Test(arguments: [SynchronousMode.on, .quorum], [true, false])
+    func `in strict mode, the former leader wins with the votes of all possible standbys`(
+        mode: SynchronousMode, hasHistory: Bool
+    ) {
+        let (old, alpha) = (SyncState(leader: "alpha", standbys: ["beta"]), replica("alpha", at: 200))
+        let pair = strictValue(after: old, mode, members: "beta")
+        #expect(winner(by: pair, mode, hasHistory: hasHistory, among: alpha) == "alpha")
+        let trio = strictValue(after: old, mode, members: "beta", "gamma")
+        #expect(winner(by: trio, mode, hasHistory: hasHistory, among: alpha) == nil)
+        #expect(winner(by: trio, mode, hasHistory: hasHistory, among: replica("gamma", at: 100)) == nil)
+        #expect(winner(by: trio, mode, hasHistory: hasHistory, among: alpha, replica("gamma", at: 100)) == "alpha")
+        let confirming = replica("gamma", at: 100, received: 2)
+        #expect(winner(by: trio, mode, hasHistory: hasHistory, among: alpha, confirming) != "alpha")
+    }
+
+    @Test func `a leader that succeeds itself keeps a standby that has every commit`() {
+        let sync = strictValue(after: SyncState(leader: "beta", standbys: ["alpha"]), .on, members: "gamma")
+        let (alpha, gamma) = (replica("alpha", at: 100), replica("gamma", at: 150))
+        #expect(winner(by: sync, .on, hasHistory: true, among: alpha, gamma) == "alpha")
+    }
+
+    @Test func `in strict mode, the fallback is kept until a member streams or is rebuilt`() {
+        func isKept(streams: [StandbyStream] = [], members: [Member] = []) -> Bool {
+            var input = SynchronousReplication.StepInput.make(streams: streams, members: members) {
+                $0.isSynchronousModeStrict = true
+            }
+            input.sync.fallback = SyncFallback(formerLeader: "beta", newLeader: "alpha", confirming: [])
+            var replication = SynchronousReplication()
+            _ = replication.nextStep(input)
+            return replication.keepsFallback
+        }
+        #expect(isKept())
+        #expect(!isKept(streams: [.of("gamma")], members: [.replica("gamma")]))
+        #expect(!isKept(members: [Member.replica("beta").tagged("nosync")]))
     }
 }
