@@ -44,7 +44,7 @@ extension ModelServer {
 
     // MARK: lost WAL
 
-    func preserveLostWAL(comparedWith leader: Upstream) async {}
+    func preserveLostWAL(comparedWith leader: Upstream) async -> String? { nil }
     func divergedWALRecords(by deadline: Moment) async -> [DivergedWAL] { [] }
     func lostChanges(by deadline: Moment) async -> [LostChanges] { [] }
 }

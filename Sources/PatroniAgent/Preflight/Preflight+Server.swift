@@ -6,6 +6,7 @@ import PatroniDiagnostics
 import PatroniPlatform
 import PatroniPostgres
 import PatroniSupport
+import PatroniWALRecovery
 import SystemPackage
 
 extension Preflight {
@@ -193,6 +194,26 @@ extension Preflight {
                     """
             )
         }
+    }
+
+    /// Checks that diverged WAL can be saved. This property performs blocking disk I/O.
+    var lostWALFinding: PreflightFinding? {
+        let (data, settings) = (postgresSettings.dataDirectory, postgresSettings.lostWAL)
+        let roots = LostWALRepository(data: data, wal: data.appending("pg_wal"), directory: settings.directory)
+            .candidateRootDirectories
+        guard settings.maximumTotalSize > 0, let first = roots.first,
+            !roots.contains(where: { SystemInfo.isWritable(Self.nearestExistingPath($0)) })
+        else { return nil }
+        return PreflightFinding(
+            "places", .warning,
+            """
+            postgresql.lost_wal.directory: "\(first)" is not writable, so this member is not rewound after a failover \
+            that loses acknowledged commits
+            """,
+            remedy: """
+                Set "postgresql.lost_wal.directory" to a writable location outside the data directory, or set \
+                "postgresql.lost_wal.size" to 0 to discard those commits.
+                """)
     }
 
     // MARK: Ports

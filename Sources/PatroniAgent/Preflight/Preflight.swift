@@ -39,7 +39,10 @@ struct Preflight: Sendable {
         findings.append(binariesFinding(version))
         findings += await offPool { dataDirectoryFindings(binaryVersion: version) }
         if canInspectServer { findings += [await controlDataFinding()].compactMap { $0 } }
-        findings += await offPool { [configurationDirectoryFinding].compactMap { $0 } + writablePathFindings }
+        findings += await offPool {
+            [configurationDirectoryFinding].compactMap { $0 } + writablePathFindings
+                + [lostWALFinding].compactMap { $0 }
+        }
         findings.append(await postgresPortFinding(server))
         findings += [await connectionFinding(isRunning: server != nil && canInspectServer)].compactMap { $0 }
         findings += await debianRegistrationAndRemovalFindings()

@@ -23,6 +23,7 @@ package enum AgentFile: String, Sendable, CaseIterable {
     /// Backups skip the contents of `pg_wal`, and pg_rewind does not copy a file with this prefix.
     case walReserve = "pg_wal/pgsql_tmp.reserve"
     case archiveBacklog = "pg_wal/pgsql_tmp.archive_backlog"
+    case formerPrimary = "pg_wal/pgsql_tmp.former_primary"
     case archivedHistory = "pg_wal/patroni.history"
     case archivedHistoryForUpgrade = "pg_wal/upgrade-history.tmp"
 

@@ -265,6 +265,7 @@ extension RewindOutcome {
         switch self {
         case .rewound: "done"
         case .postponed(let why): "postponed: \(why)"
+        case .refused(let why): "refused: \(why)"
         case .failed(let why, isFinal: _): "failed: \(why)"
         case .cancelled: "cancelled"
         }

@@ -29,8 +29,8 @@ package enum Divergence: Sendable, Hashable, Codable {
     case comparisonFailed(String)
     /// pg_rewind was tried and failed.
     case rewindFailed(String)
-    /// This member's timeline has the same ID as the leader's, but was created by a different promotion. The member
-    /// must be reinitialized, because streaming would mix the two timelines and pg_rewind detects no difference.
+    /// This member can neither stream nor be rewound. Either its timeline has the same ID as the leader's and another origin,
+    /// which pg_rewind does not detect, or a rewind would destroy the only copy of acknowledged commits.
     case needsReinit(String)
 
     /// Whether a replica serves rows that the leader does not have. PostgreSQL streams only if the histories agree, but it
@@ -66,7 +66,7 @@ package enum JobOutcome: Sendable, Hashable, Codable {
     case succeeded
     case failed(String)
     case cancelled
-    /// The result of ``Job/checkDivergence(from:)``.
+    /// The result of ``Job/checkDivergence(from:)``, or of a rewind that was refused.
     case divergenceChecked(Divergence)
     /// No candidate has all WAL, so this member remains the leader. PostgreSQL might have been stopped.
     case switchoverCancelled(String)

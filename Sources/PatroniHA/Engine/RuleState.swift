@@ -332,6 +332,7 @@ extension RuleState {
             (slotsCopiedAt, lastCheckpoint) = (nil, nil)
             // A cancelled rewind is not a failure. It is retried after a delay (HA-246).
             divergence = failure.map(Divergence.rewindFailed) ?? (outcome == .succeeded ? .none : .diverged)
+            if case .divergenceChecked(let found) = outcome { (divergence, divergenceCheckedAt) = (found, now) }
             if divergence == .none { ownTimeline = nil }
             rewindPostponedAt = outcome == .cancelled ? now : nil
         case .follow:

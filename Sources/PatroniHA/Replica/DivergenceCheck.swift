@@ -9,19 +9,23 @@ package enum LocalWALEnd: Sendable, Hashable, CustomStringConvertible {
     case standby(Timeline, replayed: LSN)
     /// A cleanly stopped primary whose last checkpoint starts at this LSN.
     case formerPrimary(Timeline, checkpoint: LSN)
+    /// A primary that has crashed, and whose last complete record ends at this LSN.
+    case crashedPrimary(Timeline, end: LSN)
 
     package var timeline: Timeline {
         switch self {
-        case .standby(let timeline, _), .formerPrimary(let timeline, _): timeline
+        case .standby(let timeline, _), .formerPrimary(let timeline, _), .crashedPrimary(let timeline, _): timeline
         }
     }
 
-    package var description: String {
+    var lsn: LSN {
         switch self {
-        case .standby(let timeline, let position), .formerPrimary(let timeline, let position):
-            "timeline=\(timeline) lsn=\(position)"
+        case .standby(_, let lsn), .formerPrimary(_, let lsn), .crashedPrimary(_, let lsn): lsn
         }
     }
+
+    package var isOfPrimary: Bool { if case .standby = self { false } else { true } }
+    package var description: String { "timeline=\(timeline) lsn=\(lsn)" }
 
     /// Reads the position of a running replica. Returns nil for a primary or if the timeline is unknown.
     package init?(_ running: RunningServer) {
@@ -131,6 +135,11 @@ package enum DivergenceCheck {
                         \(switchpoint)
                         """
                 ) : .notDiverged
+        case .crashedPrimary(_, let end):
+            return end > switchpoint
+                ? .diverged(
+                    because: "local WAL ends at \(end), but the leader forked from timeline \(own) at \(switchpoint)")
+                : .notDiverged
         case .formerPrimary(_, let checkpoint):
             return checkpoint >= switchpoint
                 ? .diverged(
@@ -151,11 +160,7 @@ package enum DivergenceCheck {
         _ local: LocalWALEnd, leaderTimeline: Timeline, history: TimelineHistory?,
         ownHistory: TimelineHistory? = nil, leaderEnd: LSN? = nil
     ) -> TimelineRange? {
-        let end =
-            switch local {
-            case .standby(_, let replayed): replayed
-            case .formerPrimary(_, let checkpoint): checkpoint
-            }
+        let end = local.lsn
         // If one server's timeline history is missing, use the other server's history for both.
         let ours = (ownHistory ?? history).walRanges(through: local.timeline, endingAt: end)
         let theirs = (history ?? ownHistory).walRanges(through: leaderTimeline, endingAt: leaderEnd ?? end)
@@ -215,14 +220,12 @@ package enum DivergenceCheck {
         {
             return difference
         }
-        switch local {
-        case .formerPrimary(_, let checkpoint):
-            // A former primary and the leader cannot share a timeline, because every promotion creates a new one.
-            // Timeline 1 is the exception, because the leader might run on a copy of the stopped primary's files.
-            if own > Timeline(1) { return "both this server and the leader have been a primary on timeline \(own)" }
-            return conflictMessage(ifLeaderEnd: leaderEnd, isBehind: checkpoint, on: own)
-        case .standby(_, let replayed): return conflictMessage(ifLeaderEnd: leaderEnd, isBehind: replayed, on: own)
+        // A former primary and the leader cannot share a timeline, because every promotion creates a new one. Timeline 1 is
+        // the exception, because the leader might run on a copy of the stopped primary's files.
+        if local.isOfPrimary, own > Timeline(1) {
+            return "both this server and the leader have been a primary on timeline \(own)"
         }
+        return conflictMessage(ifLeaderEnd: leaderEnd, isBehind: local.lsn, on: own)
     }
 
     /// Returns a description of the conflict if this server's LSN is beyond the end of the leader's WAL on the same

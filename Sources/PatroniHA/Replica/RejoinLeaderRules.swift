@@ -137,7 +137,8 @@ enum RejoinLeaderRules {
     ) {
         situation in
         guard
-            situation.ruleState.divergence == .diverged && !canRewind(situation) || timelineConflict(situation) != nil,
+            situation.ruleState.divergence == .diverged && !canRewind(situation)
+                || reasonToReinitialize(situation) != nil,
             serverToCompareTimelinesWith(situation) != nil, situation.leader != nil,
             !situation.isStandbyCluster || situation.holdsLeaderLock
                 || situation.cluster?.leaderMember?.replicationState == "streaming",
@@ -150,11 +151,13 @@ enum RejoinLeaderRules {
         "needs-copy",
         """
         If this member and the leader have different timelines with the same ID, the agent neither starts nor \
-        rewinds PostgreSQL, because mixing their WAL would corrupt the data. An operator must reinitialize the \
-        member.
+        rewinds PostgreSQL, because mixing their WAL would corrupt the data. The same applies if a rewind would \
+        destroy acknowledged commits whose WAL could not be saved. An operator must reinitialize the member.
         """
     ) { situation in
-        guard let why = timelineConflict(situation), serverToCompareTimelinesWith(situation) != nil else { return nil }
+        guard let why = reasonToReinitialize(situation), serverToCompareTimelinesWith(situation) != nil else {
+            return nil
+        }
         return .endCycle(.needsReinit(why))
     }
 
@@ -229,10 +232,10 @@ enum RejoinLeaderRules {
     private static func needsCloning(_ situation: Situation) -> Bool {
         if case .rewindFailed = situation.ruleState.divergence { return true }
         return situation.ruleState.divergence == .diverged && !canRewind(situation)
-            || timelineConflict(situation) != nil
+            || reasonToReinitialize(situation) != nil
     }
 
-    private static func timelineConflict(_ situation: Situation) -> String? {
+    private static func reasonToReinitialize(_ situation: Situation) -> String? {
         if case .needsReinit(let why) = situation.ruleState.divergence { why } else { nil }
     }
 

@@ -9,5 +9,7 @@ package enum RewindOutcome: Sendable, Hashable {
     /// The rewind failed. If `isFinal` is false, the leader became unreachable during the rewind and a retry might
     /// succeed. `isFinal` is true if the leader was healthy or `pg_control` rules out another attempt (HA-245, HA-246).
     case failed(String, isFinal: Bool)
+    /// The rewind was not attempted, because it would destroy the only copy of acknowledged commits.
+    case refused(String)
     case cancelled
 }

@@ -124,7 +124,9 @@ final class DataProvisioner {
         let leader =
             source == .remote
             ? cluster.upstream(for: .remote, settings) : Upstream(member: cluster.current?.leaderMember)
-        await lostWAL.preserveLostWAL(comparedWith: leader)
+        if let reason = await lostWAL.preserveLostWAL(comparedWith: leader), reinit == nil {
+            throw JobFailure(Reason.needsReinit(reason).logLine(for: config.memberName))
+        }
         try await bootstrapper.invalidateDataDirectory()
     }
 

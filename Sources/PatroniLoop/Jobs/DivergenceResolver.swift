@@ -92,6 +92,7 @@ final class DivergenceResolver {
         case .failed(let reason, isFinal: false), .postponed(let reason):
             log.warning("could not rewind with pg_rewind, will retry: \(reason)")
             return .cancelled
+        case .refused(let reason): return .divergenceChecked(.needsReinit(reason))
         case .cancelled: return .cancelled
         }
     }

@@ -2,6 +2,7 @@
 
 import PatroniClusterModel
 import PatroniConfiguration
+import PatroniPorts
 import PatroniSupport
 import SystemPackage
 
@@ -25,6 +26,9 @@ package struct RecoverySettings: Sendable, Hashable {
 
     /// Publishes ``isStandbyLeader`` to the other site, which can read it over a replication connection.
     static let standbyLeaderParameter = "patroni.standby_leader"
+
+    /// Makes the server replay `pg_wal` without the archive and without a delay. An empty value also overrides included files.
+    mutating func isolate() { (parameters["restore_command"], parameters["recovery_min_apply_delay"]) = ("", "0") }
 }
 
 /// The host of a standby cluster's source that comes first in `primary_conninfo`.
@@ -36,6 +40,16 @@ struct SelectedSource: Sendable, Hashable {
 
 /// Builds and renders recovery settings.
 enum RecoveryConfiguration {
+    static func following(
+        _ upstream: Upstream, _ server: LocalServer, _ cluster: ClusterSettings, selected: SelectedSource?
+    ) -> RecoverySettings {
+        switch upstream {
+        case .remote(let remote): following(remote: remote, server, useSlots: cluster.useSlots, selected: selected)
+        case .member, .nobody:
+            following(upstream.member, server, useSlots: cluster.useSlots, in: cluster.standbyCluster)
+        }
+    }
+
     /// Returns settings to replicate from `endpoint` through this member's slot, or from no server if `endpoint` is nil
     /// (HA-251 to HA-253). In a standby cluster, the archive settings come from `standbyCluster` (HA-225).
     static func following(

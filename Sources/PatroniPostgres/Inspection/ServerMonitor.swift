@@ -35,6 +35,7 @@ final class ServerMonitor {
     private let writes: WriteMonitor
     private let storage: StorageProbe
     private let snapshotWait: SnapshotWaitProbe
+    private let formerPrimary: FormerPrimaryRecovery
     private let health: HealthInspector
     private let source: SourceMonitor
 
@@ -51,7 +52,7 @@ final class ServerMonitor {
         _ base: BaseComponents, apiReader: APIStatusReader, controller: PostmasterController,
         configuration: ConfigurationManager, restarts: PendingRestartTracker, promotion: PromotionManager,
         slots: SlotManager, rewinder: Rewinder, archiver: ArchiveManager, upgrade: any UpgradeStateReporting,
-        rebuilder: any ReplicaRebuilding
+        rebuilder: any ReplicaRebuilding, formerPrimary: FormerPrimaryRecovery
     ) {
         instance = base.instance
         tracker = base.tracker
@@ -74,6 +75,7 @@ final class ServerMonitor {
         writes = WriteMonitor(base)
         storage = StorageProbe(time: base.time)
         snapshotWait = base.snapshotWait
+        self.formerPrimary = formerPrimary
         health = HealthInspector(base, restarts: restarts)
         source = SourceMonitor(base, apiReader: apiReader)
     }
@@ -96,8 +98,9 @@ final class ServerMonitor {
         if response == .stopped, case .inaccessible(let reason) = directory, time.now >= deadline {
             response = .unresponsive(reason)
         }
-        let status = await apiReader.unreplayedWAL.addingEndOfLocalWAL(
+        response = await apiReader.unreplayedWAL.addingEndOfLocalWAL(
             to: recoverStatusIfLoginRejected(response, by: deadline), by: deadline)
+        let status = await formerPrimary.advance(response, by: deadline)
         await recordLiveness(after: status)
         if let running = status.running {
             instance.recordVersion(of: running)

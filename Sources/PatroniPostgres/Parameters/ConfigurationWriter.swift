@@ -86,15 +86,7 @@ package final class ConfigurationWriter {
     }
 
     func recoverySettings(for upstream: Upstream, _ server: LocalServer) -> RecoverySettings {
-        let cluster = instance.cluster
-        return switch upstream {
-        case .remote(let remote):
-            RecoveryConfiguration.following(
-                remote: remote, server, useSlots: cluster.useSlots, selected: selectedSource)
-        case .member, .nobody:
-            RecoveryConfiguration.following(
-                upstream.member, server, useSlots: cluster.useSlots, in: cluster.standbyCluster)
-        }
+        RecoveryConfiguration.following(upstream, server, instance.cluster, selected: selectedSource)
     }
 
     /// Returns the target of a point-in-time recovery that is configured in the data directory and has not completed.
@@ -191,6 +183,15 @@ package final class ConfigurationWriter {
         if exchange(&keepsWALForRewind, with: isKept) != isKept { await writeAndReload() }
     }
 
+    /// Applies the recovery settings that ``FormerPrimaryRecovery`` has overridden. Before PostgreSQL 14, `restore_command`
+    /// requires a restart, which the rules perform when they find the setting missing.
+    func endIsolation() async {
+        if instance.version ?? 0 < 140_000 {
+            await writes.run { writtenRecoverySettings?.parameters["restore_command"] = nil }
+        }
+        await writeAndReload()
+    }
+
     /// Sets whether a standby leader's files contain ``RecoverySettings/standbyLeaderParameter``.
     func setConfirmsDemotion(_ confirmsDemotion: Bool) async {
         self.confirmsDemotion = confirmsDemotion
@@ -245,6 +246,9 @@ package final class ConfigurationWriter {
         let recovery = desired.recovery
         if recovery != nil {
             desired.keepsAllWAL = await offPool { ArchiveBacklog.exists(in: server.files) } || keepsWALForRewind
+            if await offPool({ FormerPrimaryRecovery.isPending(in: server.files) }) {
+                desired.recovery?.isolate()
+            }
         }
         if !confirmsDemotion { desired.recovery?.isStandbyLeader = false }
         expectedText = nil

@@ -40,7 +40,7 @@ final class ArchiveBacklog {
         AgentFile.archiveBacklog.path(in: files.dataDirectory)
     }
 
-    /// Call it before a primary that was shut down cleanly starts as a replica.
+    /// Call it before a former primary starts as a replica.
     static func keepIfNeeded(in files: ServerFiles, binaries: PostgresBinaries, log: Logger) async {
         if await OfflineWALArchiver(files: files, binaries: binaries, logger: log).pendingFiles().isEmpty { return }
         do throws(FileError) {

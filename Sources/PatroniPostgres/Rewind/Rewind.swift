@@ -167,8 +167,8 @@ package struct Rewind: Sendable {
         return await offPool { FileReading.exists(label) } && server.version >= 150_000
     }
 
-    /// Runs crash recovery without connections or archiving, so that the control data shows where the WAL ends
-    /// (HA-077). The server must be stopped. Returns an error message, or nil on success.
+    /// Runs crash recovery without connections or archiving (HA-077). It writes WAL, so only a server that has diverged is
+    /// allowed to run it. The server must be stopped. Returns an error message, or nil on success.
     func recoverInSingleUserMode(by deadline: Moment = .distantFuture) async -> String? {
         let data = server.files.dataDirectory
         do { try await marker.requireCompleteData() } catch { return error.explanation }
@@ -247,31 +247,27 @@ package struct Rewind: Sendable {
 
     /// Rewinds the stopped server to `leader`, whose control data must already reflect its promotion (HA-239, HA-240).
     /// The rewind copies the leader's configuration files, so write the local configuration again before the next
-    /// start. `keep` is called before anything is overwritten, so that the caller can preserve the diverged WAL.
+    /// start. `keep` is called before anything is overwritten, so that the caller can preserve the diverged WAL. It returns
+    /// why the rewind must not begin, or nil.
     func run(
-        from leader: ServerAddress, by deadline: Moment = .distantFuture, keep: () async -> Void = {}
+        from leader: ServerAddress, by deadline: Moment = .distantFuture, keep: () async -> String? = { nil }
     ) async -> RewindOutcome {
         // An earlier run can have left incomplete copies of the source's segments, which must not be archived.
-        if (try? await marker.state()) == .absent { await archivePendingWAL(by: deadline) }
+        let isFirstRun = (try? await marker.state()) == .absent
+        if isFirstRun { await archivePendingWAL(by: deadline) }
         if let problem = await rewindSourceProblem(with: leader, by: queryDeadline) { return .postponed(problem) }
-        // Run crash recovery first if the server was not shut down cleanly. pg_rewind would do that itself, but it
-        // fails on a crashed replica, because single-user mode does not support standby mode (HA-243).
-        // Without a checkpoint on the newest timeline, the server might have crashed after its promotion. If it was then
-        // stopped during recovery, its data files have changes after the minimum recovery point, which pg_rewind ignores.
-        if let control = try? await controlDataReader.read(by: queryDeadline),
-            control.state.isUnclean || control.newestTimeline != control.timeline,
-            let problem = await recoverInSingleUserMode(by: deadline)
-        {
+        if await needsCrashRecovery(), let problem = await recoverInSingleUserMode(by: deadline) {
             if JobToken.current.isCancelled || Task.isCancelled { return .cancelled }
             return await configurationError().map { .postponed($0) } ?? .failed(problem, isFinal: true)
         }
-        await keep()
+        let divergence = await findDivergencePoint(from: leader, by: queryDeadline)
+        if isFirstRun, case .unknown(let reason) = divergence { return .postponed(reason) }
+        if let reason = await keep(), isFirstRun { return .refused(reason) }
         let connection = sourceConnection(leader)
         let timeline: Timeline
         do throws(SQLError) { timeline = try await currentTimeline(of: leader) } catch {
             return .postponed("could not query the leader: \(error)")
         }
-        let divergence = await findDivergencePoint(from: leader, by: queryDeadline)
         let run: Result<ProgramResult, ProgramError>
         switch await runPgRewindOnIsolatedTablespaces(from: connection, on: timeline, by: deadline) {
         case .ran(let result): run = result
@@ -310,6 +306,16 @@ package struct Rewind: Sendable {
         // The failed attempt might have damaged the control file (HA-401).
         let canTryAgain = (try? await controlDataReader.read(by: queryDeadline))?.allowsRewind == true
         return .failed(failure, isFinal: !canTryAgain)
+    }
+
+    /// pg_rewind would run crash recovery itself, but fails on a crashed replica (HA-243). It also ignores changes after the
+    /// minimum recovery point, which a former primary has if it was stopped during its replay.
+    private func needsCrashRecovery() async -> Bool {
+        guard let control = try? await controlDataReader.read(by: queryDeadline), control.state != .shutDown else {
+            return false
+        }
+        let isFormerPrimary = await offPool { FormerPrimaryRecovery.isPending(in: server.files) }
+        return control.state.isUnclean || control.newestTimeline != control.timeline || isFormerPrimary
     }
 
     private func completeRewind() async -> RewindOutcome {

@@ -18,6 +18,7 @@ final class Rewinder {
     private let log: Logger
     private let controller: PostmasterController
     private let lostWAL: any LostWALRecording
+    private let formerPrimary: FormerPrimaryRecovery
     private let preparer: DataDirectoryPreparer
     private let snapshotWait: SnapshotWaitProbe
 
@@ -27,7 +28,10 @@ final class Rewinder {
     /// The LSN at which the running replica was found to have diverged.
     private var divergedPosition: LSN?
 
-    init(_ base: BaseComponents, controller: PostmasterController, lostWAL: any LostWALRecording) {
+    init(
+        _ base: BaseComponents, controller: PostmasterController, lostWAL: any LostWALRecording,
+        formerPrimary: FormerPrimaryRecovery
+    ) {
         instance = base.instance
         tracker = base.tracker
         connections = base.connections
@@ -36,6 +40,7 @@ final class Rewinder {
         log = base.log
         self.controller = controller
         self.lostWAL = lostWAL
+        self.formerPrimary = formerPrimary
         preparer = DataDirectoryPreparer(base)
         snapshotWait = base.snapshotWait
     }
@@ -79,14 +84,14 @@ final class Rewinder {
             position, isStopped: isStopped, against: leader, by: time.now + .seconds(10))
         {
         case .notDiverged:
+            formerPrimary.recordComparisonWithLeader(hasDiverged: false)
             // Check a stopped former primary for lost WAL even though it has not diverged, so that a failover without
             // data loss is also recorded.
-            if isStopped, case .formerPrimary = position {
-                await lostWAL.preserveLostWAL(comparedWith: leader, called: name)
-            }
+            if isStopped, position.isOfPrimary { _ = await lostWAL.preserveLostWAL(comparedWith: leader, called: name) }
             if !isStopped { await eraseTornRecord(server, leader: leader) }
             return .none
         case .diverged(let reason):
+            formerPrimary.recordComparisonWithLeader(hasDiverged: true)
             log.warning("the local timeline has diverged from \(name): \(reason)")
             if !isStopped, case .standby(_, let replayed) = position {
                 // A restartpoint, such as that of the shutdown, could remove the WAL that pg_rewind needs.
@@ -95,6 +100,7 @@ final class Rewinder {
             }
             return .diverged
         case .conflictingTimeline(let reason):
+            formerPrimary.recordComparisonWithLeader(hasDiverged: true)
             log.error("the local timeline has diverged from \(name) despite an identical timeline ID: \(reason)")
             return .needsReinit(reason)
         case .dependsOnCheckpointEnd:
@@ -103,8 +109,8 @@ final class Rewinder {
         }
     }
 
-    /// Returns the end of the local WAL, and whether the server is stopped. If the server has crashed, crash recovery
-    /// runs first, because only recovery finds the end of the WAL (HA-077, HA-235).
+    /// Returns the end of the local WAL, and whether the server is stopped (HA-235). A crashed primary's WAL is read
+    /// from `pg_wal`, because crash recovery would append a checkpoint and so make the server diverge.
     private func findEndOfWAL(_ rewind: Rewind) async throws(JobFailure) -> (LocalWALEnd, isStopped: Bool) {
         if let running = try? await connections.statusInspector.queryRunningServer(by: time.now + .seconds(2)) {
             guard let position = LocalWALEnd(running) else {
@@ -122,18 +128,25 @@ final class Rewinder {
         guard let control = try? await instance.controlDataReader.read(by: time.now + .seconds(2)) else {
             throw JobFailure("could not read the control file")
         }
-        if let position = LocalWALEnd(control) { return (position, isStopped: !tracker.isRunning) }
-        guard await tracker.terminateOrphans(), control.allowsRewind, !tracker.isRunning else {
+        let files = rewind.server.files
+        let isFormerPrimary = await offPool { FormerPrimaryRecovery.isPending(in: files) }
+        if !isFormerPrimary, let position = LocalWALEnd(control) { return (position, isStopped: !tracker.isRunning) }
+        guard isFormerPrimary || control.state.wasPrimary, await !rewind.hasBackupLabel() else {
+            throw JobFailure("the base backup has not been started yet")
+        }
+        // The sessions of a killed postmaster can still write WAL.
+        if control.state.wasPrimary, await !tracker.terminateOrphans() || tracker.isRunning {
             throw JobFailure("PostgreSQL has not been shut down cleanly")
         }
-        if await rewind.hasBackupLabel() { throw JobFailure("the base backup has not been started yet") }
-        do throws(JobFailure) { try await preparer.correctPermissions() } catch { log.error("\(error)") }
-        await preparer.removeEmptyLockFiles()
-        log.info("doing crash recovery in a single user mode")
-        if let problem = await rewind.recoverInSingleUserMode() { log.error("\(problem)") }
-        let recovered = try? await instance.controlDataReader.read(by: time.now + .seconds(2))
-        guard let recovered, let position = LocalWALEnd(recovered) else { throw JobFailure("crash recovery failed") }
-        return (position, isStopped: true)
+        guard let checkpoint = control.checkpoint, let timeline = control.timeline,
+            let last = await offPool({
+                UnreplayedWALScanner.findLastRecord(in: files.walDirectory, from: checkpoint, on: timeline)
+            }), last.timeline >= control.newestTimeline ?? timeline
+        else { throw JobFailure("could not read the WAL after the last checkpoint") }
+        let position: LocalWALEnd =
+            control.state.wasPrimary
+            ? .crashedPrimary(last.timeline, end: last.end) : .standby(last.timeline, replayed: last.end)
+        return (position, isStopped: !tracker.isRunning)
     }
 
     /// If the replica is blocked waiting for the rest of an incomplete WAL record (``TornRecord``), stops the replica
@@ -211,7 +224,7 @@ final class Rewinder {
         rewindRetryReason =
             switch outcome {
             case .postponed(let reason), .failed(let reason, isFinal: false): reason
-            case .rewound, .cancelled, .failed: nil
+            case .rewound, .cancelled, .failed, .refused: nil
             }
         return outcome
     }

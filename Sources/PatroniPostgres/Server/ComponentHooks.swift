@@ -9,8 +9,8 @@ import PatroniPorts
 @PostgresActor
 package protocol LostWALRecording: Sendable {
     /// Saves a copy of the stopped server's WAL that is missing from the leader's history. `name` is the leader's name
-    /// in log messages.
-    func preserveLostWAL(comparedWith leader: ServerAddress, called name: String) async
+    /// in log messages. Returns why only an operator is allowed to discard the server's data, or nil.
+    func preserveLostWAL(comparedWith leader: ServerAddress, called name: String) async -> String?
     /// Called before every start, while `pg_control` still describes the server's previous role.
     func serverWillStart(_ server: LocalServer, asReplica: Bool) async
     /// Called when a promotion has completed.

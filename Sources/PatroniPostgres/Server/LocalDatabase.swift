@@ -24,18 +24,20 @@ package struct LocalDatabase: Sendable {
         let configuration = ConfigurationManager(base, restarts: restarts, apiReader: apiReader)
         let slotVerifier = LogicalSlotVerifier(base)
         let launcher = ServerLauncher(base, configuration: configuration, restarts: restarts, lostWAL: lostWAL)
+        let formerPrimary = FormerPrimaryRecovery(base)
         let promotion = PromotionManager(
-            base, configuration: configuration, slotVerifier: slotVerifier, lostWAL: lostWAL)
+            base, configuration: configuration, slotVerifier: slotVerifier, lostWAL: lostWAL,
+            formerPrimary: formerPrimary)
         let postmaster = PostmasterController(
             base, configuration: configuration, launcher: launcher, promotion: promotion)
         let synchronous = SynchronousCommitManager(base)
         let slots = SlotManager(base, controller: postmaster, verifier: slotVerifier)
-        let rewinder = Rewinder(base, controller: postmaster, lostWAL: lostWAL)
+        let rewinder = Rewinder(base, controller: postmaster, lostWAL: lostWAL, formerPrimary: formerPrimary)
         let archiver = ArchiveManager(base)
         let monitor = ServerMonitor(
             base, apiReader: apiReader, controller: postmaster, configuration: configuration, restarts: restarts,
             promotion: promotion, slots: slots, rewinder: rewinder, archiver: archiver, upgrade: upgrader,
-            rebuilder: rebuilder)
+            rebuilder: rebuilder, formerPrimary: formerPrimary)
         server = ManagedServer(
             monitor: monitor, postmaster: postmaster, configuration: configuration,
             replication: ReplicationManager(base, controller: postmaster, slots: slots, rebuilder: rebuilder),

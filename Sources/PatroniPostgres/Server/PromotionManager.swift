@@ -24,6 +24,7 @@ final class PromotionManager {
     private let log: Logger
     private let slotVerifier: LogicalSlotVerifier
     private let lostWAL: any LostWALRecording
+    private let formerPrimary: FormerPrimaryRecovery
     private let shutdown: ShutdownSupervisor
 
     private var hasExitedDuringPromotion = false
@@ -32,7 +33,7 @@ final class PromotionManager {
 
     init(
         _ base: BaseComponents, configuration: ConfigurationManager, slotVerifier: LogicalSlotVerifier,
-        lostWAL: any LostWALRecording
+        lostWAL: any LostWALRecording, formerPrimary: FormerPrimaryRecovery
     ) {
         instance = base.instance
         tracker = base.tracker
@@ -44,6 +45,7 @@ final class PromotionManager {
         self.configuration = configuration
         self.slotVerifier = slotVerifier
         self.lostWAL = lostWAL
+        self.formerPrimary = formerPrimary
         shutdown = ShutdownSupervisor(base)
     }
 
@@ -52,6 +54,7 @@ final class PromotionManager {
         _ claim: TimelineIDReservation, by deadline: Moment, onSignalled: @Sendable () async -> Void
     ) async throws(JobFailure) {
         guard let postmaster = tracker.postmaster else { throw JobFailure("PostgreSQL is not running") }
+        await formerPrimary.endIsolation()
         // The primary's parameters and access rules must be in effect before the first write.
         await configuration.changeRole(isPrimary: true)
         let hasReplacedRestoreCommand: Bool

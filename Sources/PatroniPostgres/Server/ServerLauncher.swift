@@ -61,11 +61,10 @@ struct ServerLauncher {
         defer { if instance.settingsRevision != settingsRevision { configuration.recordSettingsChangeDuringStart() } }
         let server = try await instance.server()
         try await completePointInTimeRecovery(server, before: role)
-        let recovery: RecoverySettings? =
-            if case .standby(let upstream) = role {
-                writer.recoverySettings(for: upstream, server)
-            } else { nil }
-        if recovery != nil {
+        var recovery: RecoverySettings?
+        if case .standby(let desired) = role {
+            let upstream = try await FormerPrimaryRecovery.prepareStart(of: instance, following: desired, log: log)
+            recovery = writer.recoverySettings(for: upstream, server)
             try await markIfRestoredFromBackup()
             writer.recordReplicaStart()
         }
@@ -77,9 +76,6 @@ struct ServerLauncher {
         if recovery != nil, !report.isEmpty {
             let lines = Dictionary(report.map { ($0.label, $0.value) }, uniquingKeysWith: { $1 })
             (parameters, pending) = ServerParameters.raisedToPrimaryValues(parameters, controlData: lines)
-            if lines["Database cluster state"] == "shut down" {
-                await ArchiveBacklog.keepIfNeeded(in: server.files, binaries: instance.binaries, log: log)
-            }
         }
         await lostWAL.serverWillStart(server, asReplica: recovery != nil)
         parameters = await raiseParametersForExistingSlots(parameters, pendingRestart: &pending)

@@ -98,7 +98,6 @@ extension SimulatedServer {
         guard await cancellableDelay(.milliseconds(30)...(.milliseconds(300))), let other else {
             return .comparisonFailed("cancelled")
         }
-        guard await waitForSingleUserRecovery() else { return .comparisonFailed("cancelled") }
         if isDiskStalled { return .comparisonFailed("the control data can't be read") }
         let found = world.postgresServers.divergence(of: id, from: other, at: world.now)
         log("compared with \(world.postgresServers[other].name): \(JobOutcome.divergenceChecked(found).text)")
@@ -133,7 +132,9 @@ extension SimulatedServer {
     }
 
     private func rewind(from other: ServerID?) async -> RewindOutcome {
-        guard await cancellableDelay(.seconds(1)...(.seconds(8))), let other else { return .cancelled }
+        guard await cancellableDelay(.seconds(1)...(.seconds(8))), let other, await waitForSingleUserRecovery() else {
+            return .cancelled
+        }
         if isDiskStalled { return .failed("nothing can be written", isFinal: false) }
         let outcome = world.postgresServers.rewind(id, from: other, at: world.now)
         log("pg_rewind from \(world.postgresServers[other].name): \(outcome.text)")

@@ -93,8 +93,7 @@ extension ModelPostgresServers {
 
     // MARK: Divergence
 
-    /// Compares the server's control data or replay progress with the leader's timeline history, as the agent does. A
-    /// crashed primary first runs crash recovery, which adds a WAL record of its own.
+    /// Compares the server's control data or replay progress with the leader's timeline history, as the agent does.
     package mutating func divergence(of id: ServerID, from leader: ServerID, at moment: Moment) -> Divergence {
         advance(to: moment)
         guard let local = localPosition(id.index) else {
@@ -156,15 +155,14 @@ extension ModelPostgresServers {
         servers[index].lsnHistory.reset(at: now, log.end)
     }
 
-    private mutating func localPosition(_ index: Int) -> LocalWALEnd? {
+    private func localPosition(_ index: Int) -> LocalWALEnd? {
         guard let files = servers[index].files else { return nil }
         if case .standby = servers[index].phase {
             return servers[index].isFrozen ? nil : .standby(files.wal.timeline, replayed: files.replayed)
         }
         guard servers[index].phase == .stopped else { return nil }
         if let position = LocalWALEnd(controlData(of: files)) { return position }
-        guard recoverInSingleUserMode(index) else { return nil }
-        return servers[index].files.flatMap { LocalWALEnd(controlData(of: $0)) }
+        return files.hasBackupLabel ? nil : .crashedPrimary(files.wal.timeline, end: files.wal.end)
     }
 
     /// Runs crash recovery in single-user mode. Recovery writes a checkpoint record, even on a former replica, so this

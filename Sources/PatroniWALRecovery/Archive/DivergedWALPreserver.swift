@@ -10,8 +10,7 @@ import PatroniSupport
 import PatroniWAL
 import SystemPackage
 
-/// Preserves lost WAL on a best-effort basis. Failures are reported but never prevent the member from rejoining the
-/// cluster.
+/// Preserves lost WAL. A failure is reported in the `problems` of the returned record.
 package struct DivergedWALPreserver: Sendable {
     let server: LocalServer
     let logger: Logger
@@ -176,12 +175,16 @@ package struct DivergedWALPreserver: Sendable {
         let (kept, settings, time, logger) = (repository, server.settings.lostWAL, time, logger)
         let permission = JobToken.current
         return await offPool { () -> DivergedWAL in
+            var divergedWAL = divergedWAL
             if let known = kept.storedRecords().first(where: { $0.tail.isSame(as: divergedWAL) })?.tail,
                 known.isAtLeastAsComplete(as: divergedWAL)
             {
-                return known
+                guard known.preservedWALDirectory == nil, found != nil, known.endLSN == divergedWAL.endLSN else {
+                    return known
+                }
+                // Another attempt to copy the WAL replaces the record.
+                divergedWAL.discardedAt = known.discardedAt
             }
-            var divergedWAL = divergedWAL
             do throws(FileError) {
                 let place = try kept.prepareWritableRoot()
                 var files = found.map { Self.segmentsToCopy($0, until: divergedWAL.endLSN ?? .zero) } ?? []
@@ -191,8 +194,8 @@ package struct DivergedWALPreserver: Sendable {
                     files = []
                 }
                 for line in kept.enforceRetention(
-                    sizeLimit: settings.maximumTotalSize, days: settings.retentionDays, reservingBytes: size,
-                    now: time.wallTime)
+                    sizeLimit: settings.maximumTotalSize, days: settings.retentionDays,
+                    reservingBytes: files.isEmpty ? 0 : size, now: time.wallTime)
                 {
                     logger.info("lost WAL retention: \(line)")
                 }

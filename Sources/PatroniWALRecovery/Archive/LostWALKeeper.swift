@@ -32,20 +32,20 @@ package final class LostWALKeeper {
 
     // MARK: recording
 
-    package func preserveLostWAL(comparedWith leader: Upstream) async {
+    package func preserveLostWAL(comparedWith leader: Upstream) async -> String? {
         switch leader {
         case .member(let member):
-            guard let endpoint = member.endpoint else { return }
-            await preserveLostWAL(comparedWith: ServerAddress(endpoint), called: member.name.text)
+            guard let endpoint = member.endpoint else { return nil }
+            return await preserveLostWAL(comparedWith: ServerAddress(endpoint), called: member.name.text)
         case .remote(let remote):
-            guard let address = ServerAddress(remote) else { return }
-            await preserveLostWAL(comparedWith: address, called: "the remote primary")
-        case .nobody: return
+            guard let address = ServerAddress(remote) else { return nil }
+            return await preserveLostWAL(comparedWith: address, called: "the remote primary")
+        case .nobody: return nil
         }
     }
 
-    package func preserveLostWAL(comparedWith leader: ServerAddress, called name: String) async {
-        guard let server = try? await instance.server() else { return }
+    package func preserveLostWAL(comparedWith leader: ServerAddress, called name: String) async -> String? {
+        guard let server = try? await instance.server() else { return nil }
         let rewind = Rewind(server: server, binaries: instance.binaries, logger: log, time: time)
         switch await rewind.findDivergencePoint(from: leader, by: time.now + .seconds(10)) {
         case .notDiverged: log.info("no transactions were lost: the local timeline has not diverged from \(name)")
@@ -55,7 +55,22 @@ package final class LostWALKeeper {
                 after: fork, catalogServer: rewind.sourceConnection(leader))
             unwrittenLoss = divergedWAL.isPersisted ? nil : divergedWAL
             logSummary(of: divergedWAL)
+            guard mustKeepUnsavedCommits, divergedWAL.hasUnsavedCommits(after: fork) else { break }
+            return """
+                it might have the only copy of acknowledged commits (\(divergedWAL.problems.joined(separator: "; "))). \
+                HINT: The agent retries until "postgresql.lost_wal" has room for their WAL. To discard them instead, \
+                reinitialize this member or set "postgresql.lost_wal.size" to 0.
+                """
         }
+        return nil
+    }
+
+    /// With synchronous replication, the commits that a failover loses were not acknowledged, and the new primary might be
+    /// waiting for this member. Replication between sites is asynchronous.
+    private var mustKeepUnsavedCommits: Bool {
+        let (cluster, settings) = (instance.cluster, instance.settings)
+        let isAwaited = cluster.isSynchronous || settings.parameters["synchronous_standby_names"]?.string ?? "" != ""
+        return settings.lostWAL.maximumTotalSize > 0 && (cluster.isStandbyCluster || !isAwaited)
     }
 
     /// Keeps the record of the diverged WAL in memory for ``divergedWALRecords(by:)`` if it could not be written to
@@ -147,6 +162,14 @@ package final class LostWALKeeper {
         guard tracker.isRunning, let server = try? await instance.server() else { return }
         await DivergedWALPreserver(server: server, logger: log, time: time).resolveMissingTableNames(
             using: connections.settings.localConnection(.patroni))
+    }
+}
+
+extension DivergedWAL {
+    /// Whether the server has commits after `fork`, or unreadable WAL, that the saved copy lacks.
+    fileprivate func hasUnsavedCommits(after fork: DivergencePoint) -> Bool {
+        guard let lossSummary else { return fork.minimumLocalWALEnd > fork.lsn }
+        return isReadToEnd == false || !lossSummary.isEmpty && preservedWALDirectory == nil
     }
 }
 

@@ -7,16 +7,16 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-struct LostWALRepository: Sendable {
+package struct LostWALRepository: Sendable {
     /// The directories in which diverged WAL can be stored, in order of preference. The first writable one is used.
-    let candidateRootDirectories: [FilePath]
+    package let candidateRootDirectories: [FilePath]
 
     static let metadataFileName = "lost.json"
     private static let unfinishedSuffix = ".unfinished"
 
     /// Chooses the storage location: `directory` if given, and otherwise `<data>.lost`. If that default is not writable
     /// and `wal` is a symbolic link, `<link target>.lost` is used instead.
-    init(data: FilePath, wal: FilePath, directory: FilePath?) {
+    package init(data: FilePath, wal: FilePath, directory: FilePath?) {
         if let directory {
             candidateRootDirectories = [directory]
         } else {

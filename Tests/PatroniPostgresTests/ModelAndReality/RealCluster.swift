@@ -166,8 +166,9 @@ final class RealCluster: Sendable {
         if let running = try? await inspection.queryRunningServer(by: soon()) { return LocalWALEnd(running) }
         let control = try await member.control.read(by: soon())
         if let position = LocalWALEnd(control) { return position }
-        #expect(await member.rewind.recoverInSingleUserMode(by: soon(60)) == nil)
-        return LocalWALEnd(try await member.control.read(by: soon()))
+        guard let checkpoint = control.checkpoint, let timeline = control.timeline else { return nil }
+        return UnreplayedWALScanner.findLastRecord(in: member.server.files.walDirectory, from: checkpoint, on: timeline)
+            .map { .crashedPrimary($0.timeline, end: $0.end) }
     }
 
     // MARK: looking

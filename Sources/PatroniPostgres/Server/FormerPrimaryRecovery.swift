@@ -1,0 +1,180 @@
+// Isolates a former primary until it has replayed all its own WAL, and that WAL has been compared with the later history.
+
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+import SystemPackage
+
+/// A primary does not maintain the minimum recovery point in `pg_control`. If it crashes before its first checkpoint, its pages
+/// contain changes beyond that point, and PostgreSQL would follow a later timeline that lacks them.
+///
+/// While the marker file exists, the server therefore starts without an upstream, and has no `restore_command`. The marker is
+/// removed when the minimum recovery point has reached the end of the server's own WAL, unless that WAL has diverged. If no
+/// leader was available for the comparison, the history comes from the archive.
+@PostgresActor
+final class FormerPrimaryRecovery {
+    /// Returns a row only if the startup process has found no further WAL.
+    private static let endOfReplayQuery = """
+        SELECT pg_catalog.pg_last_wal_replay_lsn() AS replayed FROM pg_catalog.pg_stat_activity
+         WHERE backend_type = 'startup' AND wait_event = 'RecoveryRetrieveRetryInterval'
+        """
+
+    private let base: BaseComponents
+    /// The postmaster that is known to run without the marker.
+    private var releasedPID: Int32?
+    /// The postmaster for which an attempt to end the isolation has finished.
+    private var examinedPID: Int32?
+    private var attempt: PendingValue<Bool>?
+    /// The result of the last comparison since the server was a primary.
+    private var hasDiverged: Bool?
+
+    init(_ base: BaseComponents) { self.base = base }
+
+    /// This call blocks.
+    nonisolated static func isPending(in files: ServerFiles) -> Bool { FileReading.exists(marker(in: files)) }
+
+    private nonisolated static func marker(in files: ServerFiles) -> FilePath {
+        AgentFile.formerPrimary.path(in: files.dataDirectory)
+    }
+
+    /// Call it before every start as a replica. Returns the upstream with which the server is allowed to start.
+    static func prepareStart(of instance: LocalInstance, following upstream: Upstream, log: Logger)
+        async throws(JobFailure) -> Upstream
+    {
+        let files = ServerFiles(instance.settings)
+        do throws(FileError) {
+            // The recovery from a backup label can need WAL from elsewhere to become consistent.
+            if await offPool({ UnconfirmedCloneMarker.hasBackupLabel(in: files.dataDirectory) }) {
+                try await offPool { () throws(FileError) in try DurableFile.remove(marker(in: files)) }
+                return upstream
+            }
+            let state = try? await instance.controlDataReader.read(by: .distantFuture).state
+            if state?.wasPrimary == true {
+                await ArchiveBacklog.keepIfNeeded(in: files, binaries: instance.binaries, log: log)
+                // After a clean shutdown, `pg_control` has the end of the WAL, so the rules can safely choose an upstream.
+                if state != .shutDown || upstream == .nobody {
+                    try await offPool { () throws(FileError) in try AtomicFile.write(marker(in: files), "") }
+                }
+            }
+        } catch { throw JobFailure(error.description) }
+        return await offPool { isPending(in: files) } ? .nobody : upstream
+    }
+
+    func recordComparisonWithLeader(hasDiverged: Bool) { self.hasDiverged = hasDiverged }
+
+    /// Ends the isolation if that is possible. Returns `status`, or `.starting` until that has been determined, because
+    /// PostgreSQL can accept connections before it has replayed its own WAL.
+    func advance(_ status: ServerStatus, by deadline: Moment) async -> ServerStatus {
+        guard let running = status.running, let pid = base.tracker.runningPostmaster?.pid else { return status }
+        if running.isPrimary { hasDiverged = nil }
+        if pid == releasedPID || pid == examinedPID && hasDiverged == true { return status }
+        let (files, time) = (ServerFiles(base.instance.settings), base.time)
+        let isPending = await offPool(by: deadline, time: time) { Self.isPending(in: files) }
+        if attempt == nil {
+            if isPending == false { releasedPID = pid }
+            guard isPending == true else { return status }
+            guard let end = await endOfOwnWAL(of: running, by: min(deadline, time.now + .milliseconds(250))) else {
+                return .starting
+            }
+            beginAttempt(on: running, pid: pid, after: end)
+        }
+        _ = await attempt?.value(by: min(deadline, time.now + .milliseconds(500)), time: time)
+        return pid == examinedPID || running.isPrimary ? status : .starting
+    }
+
+    /// Call it before a promotion, for which PostgreSQL looks up the timeline IDs in the archive.
+    func endIsolation() async {
+        let files = ServerFiles(base.instance.settings)
+        guard await offPool({ Self.isPending(in: files) && (try? DurableFile.remove(Self.marker(in: files))) != nil })
+        else { return }
+        await base.writer.endIsolation()
+    }
+
+    /// The attempt can outlast the cycle that has observed the server.
+    private func beginAttempt(on running: RunningServer, pid: Int32, after end: LSN) {
+        guard attempt == nil else { return }
+        let result = PendingValue<Bool>()
+        attempt = result
+        Task.detached { result.resolve(await self.endIsolationIfVerified(running, pid: pid, upTo: end)) }
+    }
+
+    private func endIsolationIfVerified(_ running: RunningServer, pid: Int32, upTo end: LSN) async -> Bool {
+        defer { (examinedPID, attempt) = (pid, nil) }
+        guard await isVerified(running, upTo: end), base.tracker.runningPostmaster?.pid == pid else { return false }
+        await endIsolation()
+        return true
+    }
+
+    /// Returns an LSN at or after the end of the server's own WAL, or nil if the replay has not reached that end.
+    private func endOfOwnWAL(of running: RunningServer, by deadline: Moment) async -> LSN? {
+        guard let standby = running.standby, running.loginRefusal == nil, !standby.isReplayPaused else {
+            return running.position
+        }
+        // PostgreSQL starts the WAL receiver only at the end of the local WAL.
+        if standby.received != nil { return standby.replayed }
+        repeat {
+            let rows = try? await base.connections.statusInspector.query(
+                Self.endOfReplayQuery, by: base.time.now + .seconds(2))
+            if let end = rows?.first?.lsn("replayed") { return end }
+            await base.time.sleep(until: base.time.now + .milliseconds(10))
+        } while base.time.now < deadline && !Task.isCancelled
+        return nil
+    }
+
+    private func isVerified(_ running: RunningServer, upTo end: LSN) async -> Bool {
+        if running.isPrimary { return true }
+        guard await recordMinimumRecoveryPoint(end, canConnect: running.loginRefusal == nil) else { return false }
+        if hasDiverged == nil, let own = running.timeline,
+            let (timeline, history) = await newestArchivedHistory(after: own, version: running.version),
+            DivergenceCheck.evaluate(.standby(own, replayed: end), leaderTimeline: timeline, leaderHistory: history)
+                != .notDiverged
+        {
+            base.log.warning("not using restore_command: the local WAL has diverged from archived timeline \(timeline)")
+            hasDiverged = hasDiverged ?? true
+        }
+        return hasDiverged != true
+    }
+
+    /// Returns the timeline that PostgreSQL would follow, if the archive has a later one than `own`.
+    private func newestArchivedHistory(after own: Timeline, version: Int) async -> (Timeline, TimelineHistory)? {
+        let server = base.instance.server(version: version)
+        guard let command = server.restoreCommand else { return nil }
+        let (data, copy) = (server.files.dataDirectory, AgentFile.archivedHistory)
+        var newest: (timeline: Timeline, history: TimelineHistory)?
+        while true {
+            let timeline = (newest?.timeline ?? own).next
+            let line = ArchiveCommand.expand(
+                command, path: copy.rawValue, file: HistoryFile.path(of: timeline, in: data).fileName)
+            let result = try? await base.instance.binaries.runArchiveCommand(
+                line, in: data, by: base.time.now + .seconds(60))
+            let text = await offPool {
+                defer { try? FileTree.remove(copy.path(in: data)) }
+                return try? FileReading.text(copy.path(in: data))
+            }
+            guard result?.isSuccess == true, let history = text.map(TimelineHistory.init(historyFile:)),
+                !history.rows.isEmpty
+            else { return newest }
+            newest = (timeline, history)
+        }
+    }
+
+    /// Returns whether the minimum recovery point has reached `end`. `CHECKPOINT` advances it to the replay LSN if there is
+    /// no restartpoint to perform, which is the case the second time at the latest.
+    private func recordMinimumRecoveryPoint(_ end: LSN, canConnect: Bool) async -> Bool {
+        func isRecorded() async -> Bool {
+            let control = try? await base.instance.controlDataReader.read(by: base.time.now + .seconds(5))
+            return control?.minimumRecoveryEnd.map { $0 >= end } ?? false
+        }
+        for _ in 0..<(canConnect ? 2 : 0) {
+            if await isRecorded() { return true }
+            _ = try? await SQLConnection.queryOnce(
+                base.connections.maintenanceConnectionString, "CHECKPOINT", by: base.time.now + .seconds(3600),
+                time: base.time)
+        }
+        return await isRecorded()
+    }
+}

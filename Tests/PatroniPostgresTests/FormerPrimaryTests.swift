@@ -1,0 +1,148 @@
+// A real primary that has crashed, and returns after another member was promoted.
+
+import Glibc
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+import SystemPackage
+import TestSupport
+import Testing
+
+@testable import PatroniPostgres
+
+@Suite(.fewAtATime) struct FormerPrimaryTests {
+    private func member(_ server: TestMember) -> Member {
+        var member = Member(name: server.server.name)
+        member.connectionURL = "postgres://127.0.0.1:\(server.endpoint.port)/postgres"
+        return member
+    }
+
+    private func startAsReplica(_ database: LocalDatabase, following upstream: Upstream = .nobody) async throws {
+        try await database.server.postmaster.start(.standby(upstream), timeout: .seconds(100))
+        try await eventually("the end of the replay") {
+            await database.server.monitor.observe(leaderTimeline: nil, by: soon()).status.running != nil
+        }
+    }
+
+    /// `crashed` fails before its first checkpoint as a primary. With `losesCommit`, it has written a page that `leader`
+    /// lacks. Its `restore_command` reads the WAL of `leader`.
+    private func withFailover(
+        losesCommit: Bool, configure: (inout PostgresSettings) -> Void = { _ in },
+        _ body: (_ crashed: TestMember, _ leader: TestMember) async throws -> Void
+    ) async throws {
+        let leader = try TestMember("leader")
+        let crashed = try TestMember("crashed") {
+            $0.parameters["shared_buffers"] = "1MB"
+            $0.recoveryConfiguration["restore_command"] = .string("cp \(leader.server.files.walDirectory)/%f %p")
+            configure(&$0)
+        }
+        try await withMembers(crashed, leader) {
+            try await leader.bootstrap()
+            try await leader.value("CREATE TABLE t AS SELECT 1 AS id; CREATE TABLE filler (n int, pad text)")
+            try await crashed.clone(from: leader)
+            try await crashed.startFollowing(leader)
+            try await crashed.catchUp(with: leader)
+            try await leader.stop()
+            let postmaster = try await crashed.postmaster()
+            kill(try #require(await postmaster.children().first(where: \.isCheckpointer)).pid, SIGSTOP)
+            try await crashed.value("SELECT pg_promote()")
+            try await leader.startFollowing(crashed)
+            try await leader.catchUp(with: crashed)
+            if losesCommit {
+                try await leader.stop()
+                try await crashed.value("UPDATE t SET id = 2")
+                try await crashed.value("INSERT INTO filler SELECT generate_series(1, 3000), repeat('x', 500)")
+            }
+            try await crashed.crash()
+            if losesCommit { try await leader.startFollowing(nil) }
+            try await leader.promote()
+            try await leader.value("SELECT pg_create_physical_replication_slot('crashed')")
+            try await leader.value("CREATE TABLE later AS SELECT 1 AS id")
+            try await leader.value("SELECT pg_switch_wal()")
+            try await body(crashed, leader)
+        }
+    }
+
+    @Test func `it does not follow the archive with a lost commit in its pages`() async throws {
+        try await withFailover(losesCommit: true) { crashed, leader in
+            let database = try await crashed.database()
+            try await startAsReplica(database)
+            #expect(try await crashed.value("SELECT id FROM t") == "2")
+            #expect(try await crashed.value("SHOW restore_command") == "")
+            #expect(await database.server.rewinder.divergence(from: member(leader)) == .diverged)
+
+            try await crashed.crash()
+            // The killed postmaster might not have been reaped, and pg_rewind removes the other evidence of its PID.
+            try DurableFile.remove(FilePath("\(crashed.directory)/.s.PGSQL.\(crashed.endpoint.port).lock"))
+            let restarted = try await crashed.database()
+            #expect(await restarted.server.rewinder.divergence(from: member(leader)) == .diverged)
+            #expect(await restarted.server.rewinder.rewind(from: member(leader)) == .rewound)
+            try await startAsReplica(restarted, following: .member(member(leader)))
+            try await crashed.catchUp(with: leader)
+            #expect(try await crashed.value("SELECT id FROM t") == "1")
+        }
+    }
+
+    @Test func `it stays isolated if the agent fails before the end of the replay`() async throws {
+        try await withFailover(losesCommit: true) { crashed, leader in
+            try await crashed.database().server.postmaster.start(.standby(.nobody), timeout: .seconds(100))
+            try await crashed.crash()
+            let database = try await crashed.database()
+            #expect(await database.server.rewinder.divergence(from: member(leader)) == .diverged)
+            try await database.server.postmaster.start(.standby(.member(member(leader))), timeout: .seconds(100))
+            let settings = "SELECT current_setting('restore_command') || current_setting('primary_conninfo')"
+            #expect(try await crashed.value(settings) == "")
+        }
+    }
+
+    @Test func `the comparison writes no WAL, so a member that lost nothing follows the leader`() async throws {
+        try await withFailover(losesCommit: false) { crashed, leader in
+            let database = try await crashed.database()
+            #expect(await database.server.rewinder.divergence(from: member(leader)) == Divergence.none)
+            #expect(try await crashed.control.read(by: soon()).state == .inProduction)
+            try await startAsReplica(database)
+            try await database.server.replication.follow(.member(member(leader)), restart: false)
+            try await crashed.catchUp(with: leader)
+        }
+    }
+
+    @Test(.enabled(if: installedVersion >= 140_000))
+    func `without a leader, a member that lost nothing catches up from the archive`() async throws {
+        try await withFailover(losesCommit: false) { crashed, _ in
+            try await startAsReplica(crashed.database())
+            try await eventually("the new timeline") { (try? await crashed.value("SELECT id FROM later")) == "1" }
+        }
+    }
+
+    @Test(arguments: [true, false])
+    func `commits that cannot be saved are rewound only if the operator has opted out`(hasOptedOut: Bool) async throws {
+        try await withFailover(losesCommit: true) {
+            $0.lostWAL.maximumTotalSize = hasOptedOut ? 0 : 1000
+        } _: { crashed, leader in
+            let outcome = await (try crashed.database()).server.rewinder.rewind(from: member(leader))
+            if hasOptedOut { return #expect(outcome == .rewound) }
+            guard case .refused(let reason) = outcome else { return #expect(outcome == .refused("")) }
+            #expect(reason.contains("exceeds postgresql.lost_wal.size"))
+        }
+    }
+
+    @Test func `the rewind proceeds once the diverged WAL can be saved`() async throws {
+        let obstacle = FilePath(try makePostgresDirectory())
+        defer { try? FileTree.remove(obstacle) }
+        try AtomicFile.write(obstacle.appending("file"), "")
+        try await withFailover(losesCommit: true) {
+            $0.lostWAL.directory = obstacle.appending("file/lost")
+        } _: { crashed, leader in
+            let server = try await crashed.database().server
+            #expect(await server.rewinder.rewind(from: member(leader)) != .rewound)
+            #expect(await server.lostWAL.preserveLostWAL(comparedWith: .member(member(leader))) != nil)
+            try DurableFile.remove(obstacle.appending("file"))
+            #expect(await server.rewinder.rewind(from: member(leader)) == .rewound)
+            #expect(
+                await server.lostWAL.divergedWALRecords(by: soon()).map { $0.preservedWALDirectory != nil } == [true])
+        }
+    }
+}
