@@ -44,8 +44,8 @@ package actor ServerInspector {
         var timeline: Timeline
         /// The WAL receiver's timeline at the time of the query.
         var received: Timeline?
-        /// The timeline of the latest checkpoint, which advances if WAL is restored from an archive (HA-224). It is read only without a WAL receiver.
-        var checkpoint: Timeline?
+        /// Without a WAL receiver, any progress of the replay might have crossed a timeline switch (HA-224).
+        var replayed: LSN?
         var postmasterStart: WallTime?
     }
 
@@ -229,9 +229,9 @@ package actor ServerInspector {
         _ snapshot: StatusQuery.Snapshot, leaderTimeline: Timeline?, by deadline: Moment
     ) async -> Timeline? {
         let start = snapshot.server.postmasterStartTime
-        let checkpoint = snapshot.receivedTimeline == nil ? await checkpointTimeline(by: deadline) : nil
+        let replayed = snapshot.receivedTimeline == nil ? snapshot.server.standby?.replayed : nil
         if let known = standbyTimeline, known.postmasterStart == start, known.received == snapshot.receivedTimeline,
-            known.checkpoint == checkpoint,
+            known.replayed == replayed,
             leaderTimeline == nil || known.timeline == leaderTimeline,
             snapshot.receivedTimeline == nil || snapshot.receivedTimeline == known.timeline
         {
@@ -246,7 +246,7 @@ package actor ServerInspector {
                     settings.localReplicationConnection(asSuperuser: asSuperuser), by: identifyDeadline, time: time)
             else { continue }
             standbyTimeline = StandbyTimeline(
-                timeline: system.timeline, received: snapshot.receivedTimeline, checkpoint: checkpoint,
+                timeline: system.timeline, received: snapshot.receivedTimeline, replayed: replayed,
                 postmasterStart: start)
             if let start { newestTimeline = (system.timeline, start) }
             return system.timeline
@@ -254,6 +254,7 @@ package actor ServerInspector {
         // Use the newest timeline from any source. This is safe because replay never returns to an older timeline while
         // PostgreSQL is running. The checkpoint's timeline alone is not enough: the latest checkpoint can precede a
         // promotion, and a replica that has all WAL would then look outdated and never be promoted.
+        let checkpoint = snapshot.receivedTimeline == nil ? await checkpointTimeline(by: deadline) : nil
         let seen = newestTimeline.flatMap { $0.postmasterStart == start ? $0.timeline : nil }
         let newest = [snapshot.receivedTimeline, checkpoint, seen].compactMap(\.self).max()
         if let newest, let start { newestTimeline = (newest, start) }

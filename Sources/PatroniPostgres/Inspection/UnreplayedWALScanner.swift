@@ -31,7 +31,9 @@ actor UnreplayedWALScanner {
             let pending = await startOrReuseScan(
                 from: progress.position, on: timeline, postmasterStart: server.postmasterStartTime)
             guard let found = await pending.value(by: deadline, time: time) else { return .starting }
-            guard let last = found, last.end >= progress.position, last.end > progress.replayed else { return status }
+            guard let last = found, last.end >= progress.position,
+                last.end > progress.replayed || last.timeline > timeline
+            else { return status }
             if last.end > progress.position { progress.endOfLocalWAL = last.end }
             progress.lastRecord = last
         } else if progress.position > progress.replayed {
