@@ -43,7 +43,7 @@ final class SyncStandbyOptOut {
     func request(publishMember: (_ deadline: Moment) async -> WriteOutcome) async {
         guard settings.managesSynchronousStandbys, !(settings.isPaused && requests.isShuttingDown),
             config.local.tags.canBeSynchronous, postgres.status.running != nil,
-            isSynchronousStandby(in: cluster.current), !isLastStandbyInStrictMode
+            isSynchronousStandby(in: cluster.current)
         else { return }
         isRequested = true
         let deadline = now + settings.loopWait * 2
@@ -67,17 +67,6 @@ final class SyncStandbyOptOut {
 
     /// Makes this member eligible as a synchronous standby again.
     func withdraw() { isRequested = false }
-
-    /// Commits block without such a standby anyway, and it can be promoted later only if it stays in `/sync`.
-    private var isLastStandbyInStrictMode: Bool {
-        guard settings.isSynchronousModeStrict, !settings.usesWildcardInStrictMode, let state = cluster.current else {
-            return false
-        }
-        return !state.members.contains {
-            $0.name != me && $0.name != state.leaderName && $0.tags.canBeSynchronous
-                && $0.replicationState == "streaming"
-        }
-    }
 
     private func isSynchronousStandby(in state: Cluster?) -> Bool {
         state?.sync.commitsWait(for: me, onLeader: state?.leader?.name) == true
