@@ -440,6 +440,14 @@ FENCER const char *after_client_address(struct cfencer_page *page, const char *t
     return NULL;
 }
 
+// Returns whether `type` belongs to a WAL sender that cannot commit. Any other WAL sender can run SQL. With
+// `update_process_title = off`, a title with only the role and the address is taken for that of a physical sender.
+FENCER int is_streaming(struct cfencer_page *page, const char *type, const char *activity) {
+    int words = 1;
+    for (const char *at = type; *at; at++) words += at[0] == ' ' && at[1] && at[1] != ' ';
+    return has_prefix(type, page->wal_sender) && (words == 3 || has_any_prefix(activity, page->sender_activities));
+}
+
 // The kinds of children that a postmaster has.
 enum { HAS_WAL_WRITER = 1, HAS_BACKGROUND_WRITER = 2, HAS_AUXILIARY = 4, MIGHT_COMMIT = 8 };
 
@@ -452,10 +460,9 @@ FENCER int kind_of_child(struct cfencer_page *page, long proc_fd, const char *na
     const char *type = title;
     for (const char *at = title; *at; at++)
         if (at[0] == ':' && at[1] == ' ') type = at + 2;
-    // The title of a session starts with its role, which can have any name. A WAL sender can run SQL unless it is streaming.
+    // The title of a session starts with its role, which can have any name.
     const char *activity = after_client_address(page, type);
-    if (activity)
-        return has_prefix(type, page->wal_sender) && has_any_prefix(activity, page->sender_activities) ? HAS_AUXILIARY : MIGHT_COMMIT;
+    if (activity) return is_streaming(page, type, activity) ? HAS_AUXILIARY : MIGHT_COMMIT;
     if (has_prefix(type, page->wal_writer)) return HAS_WAL_WRITER;
     if (has_prefix(type, page->background_writer)) return HAS_BACKGROUND_WRITER;
     return has_any_prefix(type, page->auxiliary_types) ? HAS_AUXILIARY : MIGHT_COMMIT;

@@ -95,6 +95,27 @@ import Testing
         }
     }
 
+    @Test(arguments: ["on", "off"])
+    func `a physical sender is not a session`(updatesTitles: String) async throws {
+        try await withServer { server in
+            let postmaster = try await server.start([("update_process_title", updatesTitles)])
+            let replica = try await TestServer(standbyOf: server)
+            do {
+                _ = try await replica.start()
+                let inspector = ServerInspector(replica.settings, .heartbeat)
+                // On PostgreSQL 13, the title changes only when WAL is sent.
+                _ = try await connect(to: server).execute("CREATE TABLE public.t ()", by: soon())
+                try await eventually("the table") { (try? await inspector.query("TABLE public.t", by: soon())) != nil }
+                kill(try #require(await postmaster.children().first(where: \.isCheckpointer)).pid, SIGSTOP)
+                _ = try postmaster.signalStop(.fast)
+                try await eventually("the server is fenced") { await postmaster.isFenced() }
+                #expect(await postmaster.suspendSessions())
+                #expect(await postmaster.children().contains { $0.isWALSender && !$0.isSuspended })
+            } catch { Issue.record(error) }
+            await replica.remove()
+        }
+    }
+
     @Test func `after a freeze of the host, the fencer suspends the primary instead of killing it`() async throws {
         try await withServer { server in
             let postmaster = try await server.start()

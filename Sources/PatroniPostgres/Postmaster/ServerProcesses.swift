@@ -42,10 +42,11 @@ struct ServerProcess: Sendable, Hashable {
         return words.dropFirst(address + 1).first ?? ""
     }
 
-    /// Any other WAL sender counts as a session, because a client with `replication=database` can run SQL. The fencer has the
-    /// same list.
+    /// Any other WAL sender counts as a session, because a client with `replication=database` can run SQL. A title with
+    /// neither a database nor an activity is taken for that of a physical sender. The fencer applies the same test.
     private var isStreaming: Bool {
         ["streaming", "START_REPLICATION", "BASE_BACKUP", "sending"].contains(senderActivity)
+            || isWALSender && typeAndActivity?.split(separator: " ").count == 3
     }
 
     /// Whether the process stays until the checkpointer has exited, or has no title because it only rejects a client.
