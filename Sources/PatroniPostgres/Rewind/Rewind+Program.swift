@@ -74,6 +74,33 @@ extension Rewind {
         }
     }
 
+    /// Restores the diverged segments that a checkpoint has removed, so that they can be saved. It stops at the first segment
+    /// that the archive lacks, and does nothing if the diverged WAL exceeds the space for saving it.
+    func fetchRecycledWAL(after fork: DivergencePoint, by deadline: Moment) async {
+        let limit = UInt64(server.settings.lostWAL.maximumTotalSize)
+        guard fork.lsn < fork.minimumLocalWALEnd, fork.minimumLocalWALEnd.rawValue - fork.lsn.rawValue <= limit else {
+            return
+        }
+        let missing = await offPool { [path = server.files.walDirectory] () -> [[String]] in
+            guard let wal = try? WALDirectory(path, timelines: fork.localTimelines) else { return [] }
+            return (wal.segment(of: fork.lsn)..<wal.segment(of: fork.minimumLocalWALEnd))
+                .filter { wal.fileName(of: $0) == nil }
+                .map { segment in
+                    fork.localTimelines.filter { $0 >= fork.timeline }.map {
+                        WALRange(start: wal.start(of: segment), count: 0)
+                            .segmentFileName(on: $0, segmentSize: wal.segmentSize)
+                    }
+                }
+        }
+        let restore = missing.isEmpty ? "" : await prepareRestoreCommand(by: time.now + .seconds(60))
+        segments: for names in missing where !restore.isEmpty {
+            for name in names where (try? await fetchSegment(name, restoreCommand: restore, by: deadline)) == true {
+                continue segments
+            }
+            return
+        }
+    }
+
     /// The timeout for fetching one segment, which might come from a slow remote archive.
     private static let restoreTimeout: Duration = .seconds(600)
 

@@ -262,6 +262,7 @@ package struct Rewind: Sendable {
         }
         let divergence = await findDivergencePoint(from: leader, by: queryDeadline)
         if isFirstRun, case .unknown(let reason) = divergence { return .postponed(reason) }
+        if isFirstRun, case .diverged(let fork) = divergence { await fetchRecycledWAL(after: fork, by: deadline) }
         if let reason = await keep(), isFirstRun { return .refused(reason) }
         let connection = sourceConnection(leader)
         let timeline: Timeline
