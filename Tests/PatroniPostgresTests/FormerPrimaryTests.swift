@@ -109,11 +109,40 @@ import Testing
         }
     }
 
-    @Test(.enabled(if: installedVersion >= 140_000))
-    func `without a leader, a member that lost nothing catches up from the archive`() async throws {
-        try await withFailover(losesCommit: false) { crashed, _ in
+    @Test func `without a leader, a member that lost nothing is promoted with the WAL of a slow archive`() async throws
+    {
+        try await withFailover(losesCommit: false) {
+            let command = $0.recoveryConfiguration["restore_command"]?.string ?? ""
+            $0.recoveryConfiguration["restore_command"] = .string("sleep 0.3; \(command)")
+        } _: { crashed, _ in
             try await startAsReplica(crashed.database())
+            try await crashed.promote()
+            #expect(try await crashed.value("SELECT id FROM later") == "1")
+        }
+    }
+
+    @Test func `a replica reports a timeline that it has reached from the archive`() async throws {
+        try await withFailover(losesCommit: false) { crashed, _ in
+            let database = try await crashed.database()
+            try await startAsReplica(database)
             try await eventually("the new timeline") { (try? await crashed.value("SELECT id FROM later")) == "1" }
+            let status = await database.server.monitor.observe(leaderTimeline: nil, by: soon()).status
+            #expect(status.running?.timeline == Timeline(3))
+        }
+    }
+
+    @Test func `an unlogged table is found in a tablespace`() async throws {
+        let member = try TestMember("single")
+        try await withMembers(member) {
+            try await member.bootstrap()
+            let (data, location) = (member.server.files.dataDirectory, member.directory + "/space")
+            try FileTree.create(FilePath(location))
+            member.takeOwnership(of: ["../space"])
+            try await member.value("CREATE TABLESPACE space LOCATION '\(location)'")
+            try await member.value("CREATE TABLE logged (n int) TABLESPACE space")
+            #expect(UnloggedRelations.areAbsent(in: data))
+            try await member.value("CREATE UNLOGGED TABLE t (n int) TABLESPACE space")
+            #expect(!UnloggedRelations.areAbsent(in: data))
         }
     }
 

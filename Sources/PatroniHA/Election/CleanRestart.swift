@@ -3,14 +3,15 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// A start as a replica empties the unlogged tables, which PostgreSQL keeps through a clean shutdown.
+/// A start as a replica empties the unlogged tables, which PostgreSQL keeps through a clean shutdown. Without such tables, the
+/// leader is promoted as Patroni promotes it, with `pre_promote`, `on_role_change` and a new timeline.
 enum CleanRestart {
     static let rule = Rule(
         "continue-as-primary",
         """
-        If the last leader was shut down cleanly, no member has been promoted since, and this member would win the \
+        If the last leader was shut down cleanly, might have unlogged tables, no member has been promoted since, and this member would win the \
         election, the agent acquires the leader lock before it starts PostgreSQL as the primary. A start as a replica \
-        would empty the unlogged tables.
+        would empty those tables.
         """
     ) { situation in
         guard let replica = replicaAtEndOfTimeline(situation) else { return nil }
@@ -29,15 +30,21 @@ enum CleanRestart {
         return .act(.acquireLeaderLock, because: .healthiestInLeaderRace)
     }
 
+    /// Whether the stopped server has data that only a start as the primary keeps.
+    static func isWorthwhile(_ situation: Situation) -> Bool {
+        situation.ruleState.role == .primary && situation.controlData?.state == .shutDown
+            && situation.observation.lacksUnloggedRelations != true
+    }
+
     /// Returns the status that the stopped server would have as a replica. Returns nil unless the DCS shows that the server's
     /// shutdown checkpoint ends the cluster's newest timeline. An older copy needs a new timeline, because other WAL has
     /// followed its checkpoint.
     private static func replicaAtEndOfTimeline(_ situation: Situation) -> RunningServer? {
         let (me, observation) = (situation.me, situation.observation)
         guard situation.isLeaderLockFree, !situation.isPaused, !situation.isStandbyCluster,
-            situation.ruleState.role == .primary, situation.failoverRequest == nil,
+            isWorthwhile(situation), situation.failoverRequest == nil,
             observation.isUnconfirmedClone != true, observation.wasRestoredWithoutLeader != true,
-            let control = situation.controlData, control.state == .shutDown, let checkpoint = control.checkpoint,
+            let control = situation.controlData, let checkpoint = control.checkpoint,
             let cluster = situation.cluster, control.timeline == cluster.newestTimeline,
             let lastReported = cluster.status.leaderLSN, lastReported <= checkpoint
         else { return nil }

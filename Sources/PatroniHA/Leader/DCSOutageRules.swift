@@ -86,8 +86,8 @@ enum DCSOutageRules {
                 """
                 If the DCS is unreachable and PostgreSQL is stopped, the agent starts PostgreSQL read-only. This \
                 applies only if PostgreSQL was stopped by a demotion or was already down when the agent started \
-                (HA-140). A primary that was shut down cleanly first waits ttl for the DCS, because a read-only start \
-                empties the unlogged tables.
+                (HA-140). A primary with unlogged tables that was shut down cleanly first waits ttl for the DCS, because \
+                a read-only start empties them.
                 """
             ) { situation in
                 guard situation.server == .stopped,
@@ -120,7 +120,7 @@ enum DCSOutageRules {
 
     /// See ``CleanRestart``. After a reboot, the DCS can start later than the agent.
     private static func mightContinueAsPrimary(_ situation: Situation) -> Bool {
-        situation.ruleState.role == .primary && situation.controlData?.state == .shutDown
+        CleanRestart.isWorthwhile(situation)
             && situation.hasElapsed(lessThan: situation.settings.ttl, since: situation.ruleState.stoppedSince)
     }
 

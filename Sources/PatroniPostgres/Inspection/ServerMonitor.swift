@@ -36,6 +36,7 @@ final class ServerMonitor {
     private let storage: StorageProbe
     private let snapshotWait: SnapshotWaitProbe
     private let formerPrimary: FormerPrimaryRecovery
+    private let unloggedRelations = UnloggedRelations()
     private let health: HealthInspector
     private let source: SourceMonitor
 
@@ -131,6 +132,12 @@ final class ServerMonitor {
         observation.hasPromotionRequest = await promotion.updatePendingRequest(for: status, by: deadline)
         observation.isSuspended = tracker.postmaster?.isSuspended == true
         observation.isUnconfirmedClone = await isUnconfirmedClone(by: deadline)
+        if status == .stopped, case .initialized(let control) = directory, control.state == .shutDown {
+            // Only the first start is worth a wait. A server that has just stopped is usually about to follow its successor.
+            observation.lacksUnloggedRelations = await unloggedRelations.areAbsent(
+                in: instance.settings.dataDirectory, control, by: tracker.lastExitTime == nil ? deadline : time.now,
+                time: time)
+        }
         observation.diagnosticConditions = await conditions(by: deadline)
         if instance.cluster.useSlots, status.running != nil { observation.slotProblems = slots.problemsBySlotName }
         return await backupReplay.addingStatus(to: observation, by: deadline)

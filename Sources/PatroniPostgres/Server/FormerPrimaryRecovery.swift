@@ -86,6 +86,22 @@ final class FormerPrimaryRecovery {
         return pid == examinedPID || running.isPrimary ? status : .starting
     }
 
+    /// Call it after a start without an upstream. Returns whether the isolation has ended, and the server needs a restart to
+    /// read the archive before an election. That is the case only before PostgreSQL 14.
+    func needsRestartForArchive() async -> Bool {
+        let files = ServerFiles(base.instance.settings)
+        guard let version = base.instance.version, version < 140_000,
+            base.instance.server(version: version).restoreCommand != nil, await offPool({ Self.isPending(in: files) })
+        else { return false }
+        while !Task.isCancelled, !JobToken.current.isCancelled {
+            let deadline = base.time.now + .seconds(2)
+            let status = await base.connections.statusInspector.status(of: base.tracker.postmaster, by: deadline)
+            guard status.running != nil else { return false }
+            if await advance(status, by: deadline) != .starting { return await !offPool { Self.isPending(in: files) } }
+        }
+        return false
+    }
+
     /// Call it before a promotion, for which PostgreSQL looks up the timeline IDs in the archive.
     func endIsolation() async {
         let files = ServerFiles(base.instance.settings)
@@ -104,9 +120,38 @@ final class FormerPrimaryRecovery {
 
     private func endIsolationIfVerified(_ running: RunningServer, pid: Int32, upTo end: LSN) async -> Bool {
         defer { (examinedPID, attempt) = (pid, nil) }
-        guard await isVerified(running, upTo: end), base.tracker.runningPostmaster?.pid == pid else { return false }
+        var archived: (timeline: Timeline, history: TimelineHistory)?
+        if !running.isPrimary {
+            guard await recordMinimumRecoveryPoint(end, canConnect: running.loginRefusal == nil) else { return false }
+            if hasDiverged == nil, let own = running.timeline {
+                archived = await newestArchivedHistory(after: own, version: running.version)
+                compare(.standby(own, replayed: end), with: archived)
+            }
+        }
+        guard hasDiverged != true, base.tracker.runningPostmaster?.pid == pid else { return false }
         await endIsolation()
+        if let archived, running.version >= 140_000 { await waitUntilFollowing(archived.timeline, pid: pid) }
         return true
+    }
+
+    private func compare(_ local: LocalWALEnd, with archived: (timeline: Timeline, history: TimelineHistory)?) {
+        guard let (timeline, history) = archived,
+            DivergenceCheck.evaluate(local, leaderTimeline: timeline, leaderHistory: history) != .notDiverged
+        else { return }
+        base.log.warning("not using restore_command: the local WAL has diverged from archived timeline \(timeline)")
+        hasDiverged = hasDiverged ?? true
+    }
+
+    /// A promotion replays the archive's WAL only up to the timeline that PostgreSQL has already selected. PostgreSQL copies
+    /// the history file to `pg_wal` when it selects a timeline.
+    private func waitUntilFollowing(_ timeline: Timeline, pid: Int32) async {
+        let history = HistoryFile.path(of: timeline, in: ServerFiles(base.instance.settings).walDirectory)
+        let deadline = base.time.now + .seconds(300)
+        while base.time.now < deadline, base.tracker.runningPostmaster?.pid == pid,
+            await !offPool({ FileReading.exists(history) })
+        {
+            await base.time.sleep(until: base.time.now + .milliseconds(50))
+        }
     }
 
     /// Returns an LSN at or after the end of the server's own WAL, or nil if the replay has not reached that end.
@@ -123,20 +168,6 @@ final class FormerPrimaryRecovery {
             await base.time.sleep(until: base.time.now + .milliseconds(10))
         } while base.time.now < deadline && !Task.isCancelled
         return nil
-    }
-
-    private func isVerified(_ running: RunningServer, upTo end: LSN) async -> Bool {
-        if running.isPrimary { return true }
-        guard await recordMinimumRecoveryPoint(end, canConnect: running.loginRefusal == nil) else { return false }
-        if hasDiverged == nil, let own = running.timeline,
-            let (timeline, history) = await newestArchivedHistory(after: own, version: running.version),
-            DivergenceCheck.evaluate(.standby(own, replayed: end), leaderTimeline: timeline, leaderHistory: history)
-                != .notDiverged
-        {
-            base.log.warning("not using restore_command: the local WAL has diverged from archived timeline \(timeline)")
-            hasDiverged = hasDiverged ?? true
-        }
-        return hasDiverged != true
     }
 
     /// Returns the timeline that PostgreSQL would follow, if the archive has a later one than `own`.

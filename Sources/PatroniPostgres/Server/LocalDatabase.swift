@@ -29,7 +29,7 @@ package struct LocalDatabase: Sendable {
             base, configuration: configuration, slotVerifier: slotVerifier, lostWAL: lostWAL,
             formerPrimary: formerPrimary)
         let postmaster = PostmasterController(
-            base, configuration: configuration, launcher: launcher, promotion: promotion)
+            base, configuration: configuration, launcher: launcher, promotion: promotion, formerPrimary: formerPrimary)
         let synchronous = SynchronousCommitManager(base)
         let slots = SlotManager(base, controller: postmaster, verifier: slotVerifier)
         let rewinder = Rewinder(base, controller: postmaster, lostWAL: lostWAL, formerPrimary: formerPrimary)

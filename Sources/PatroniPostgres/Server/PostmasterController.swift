@@ -25,6 +25,7 @@ struct PostmasterController {
     private let configuration: ConfigurationManager
     private let launcher: ServerLauncher
     private let promotion: PromotionManager
+    private let formerPrimary: FormerPrimaryRecovery
     private let shutdown: ShutdownSupervisor
     private let senders: WALSenderRegistry
     private let consumerDrain: ConsumerDrain
@@ -33,7 +34,7 @@ struct PostmasterController {
 
     init(
         _ base: BaseComponents, configuration: ConfigurationManager, launcher: ServerLauncher,
-        promotion: PromotionManager
+        promotion: PromotionManager, formerPrimary: FormerPrimaryRecovery
     ) {
         instance = base.instance
         tracker = base.tracker
@@ -45,6 +46,7 @@ struct PostmasterController {
         self.configuration = configuration
         self.launcher = launcher
         self.promotion = promotion
+        self.formerPrimary = formerPrimary
         shutdown = ShutdownSupervisor(base)
         senders = WALSenderRegistry(base)
         consumerDrain = base.consumerDrain
@@ -75,6 +77,9 @@ struct PostmasterController {
 
     func start(_ start: StartupRole, timeout: Duration) async throws(JobFailure) {
         shutdown.setArchiverLimit(nil)
+        try await launcher.start(as: start, timeout: timeout)
+        guard case .standby(.nobody) = start, await formerPrimary.needsRestartForArchive() else { return }
+        try await stop(.fast, by: nil)
         try await launcher.start(as: start, timeout: timeout)
     }
 

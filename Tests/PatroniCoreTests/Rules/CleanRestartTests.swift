@@ -26,6 +26,7 @@ import Testing
             fires: "recovery/continue-as-primary", doing: [.acquireLeaderLock], then: .settles(.healthiestInLeaderRace)),
         startsAsReplica("a replica has all WAL", stopped, peer: .standby("beta", at: 220)),
         startsAsReplica("a member is on a later timeline", stopped, peer: .standby("beta", at: 90, timeline: 2)),
+        startsAsReplica("there are no unlogged tables", stopped.with { $0.lacksUnloggedRelations = true }),
         startsAsReplica("the primary has crashed", stopped.control { $0.state = .inProduction }),
         startsAsReplica("the data is an older copy", stopped.cluster { $0.status.leaderLSN = LSN(101) }),
         startsAsReplica("the DCS has no LSN", stopped.cluster { $0.status.leaderLSN = nil }),
