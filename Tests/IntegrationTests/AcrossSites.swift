@@ -74,10 +74,15 @@ extension IntegrationTests {
                 _ = try await remote.control("edit-config --force -s manage_synchronized_standby_slots=false")
                 try await wait(for: Self.slots, on: remote, toBe: "")
 
-                // A lost standby leaves /sync, because it might return with other data.
+                // The last standby stays in /sync, so that it can be promoted when it returns.
                 try await local.killNode()
-                try await wait(for: Self.names, on: remote, toBe: Self.placeholder)
-                #expect(try await !cluster.key("sync").contains(local.name))
+                try await eventually("the standby has disconnected") {
+                    try await remote.sql("SELECT count(*) FROM pg_stat_replication") == "0" ? true : nil
+                }
+                try await steadily("\(local.name) stays listed", for: .seconds(5)) {
+                    try await cluster.key("sync").contains(local.name)
+                }
+                #expect(try await remote.sql(Self.names) == local.name)
             }
             try await Janitor.release(cluster.folder)
         }

@@ -80,6 +80,9 @@ import Testing
         try await withMembers(member) {
             try await member.bootstrap()
             try await member.stop()
+            // A former primary would start without `restore_command`.
+            try await member.startFollowing(nil)
+            try await member.stop()
             let (waiting, released) = (
                 FilePath(member.directory + "/waiting"), FilePath(member.directory + "/released")
             )

@@ -289,6 +289,10 @@ extension IntegrationTests {
                     SET synchronous_commit = local; ALTER ROLE replicator NOLOGIN;
                     """)
                 try await pair.primary.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_replication")
+                // A standby leaves /sync only if it has stopped cleanly.
+                try await pair.replica.stop()
+                try pair.replica.start()
+                try await eventually("the standby runs") { try await pair.replica.status(of: "/replica") == 200 }
                 try await eventually("the placeholder", within: .seconds(40)) {
                     try await pair.primary.sql("SHOW synchronous_standby_names").contains("placeholder") ? true : nil
                 }
