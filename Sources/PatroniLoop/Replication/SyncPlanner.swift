@@ -37,6 +37,8 @@ final class SyncPlanner {
     var hasAttemptedChange: Bool { plan.hasAttemptedSyncKeyWrite }
     /// See ``SynchronousReplication/keepsFallback``.
     var keepsFallback: Bool { plan.keepsFallback }
+    /// See ``SynchronousReplication/lacksRequiredStandby``.
+    var lacksRequiredStandby: Bool { plan.lacksRequiredStandby }
     /// Whether this standby has set the `synchronous_standby_names` that it needs after a promotion.
     var hasStandbyNamesForPromotion: Bool { plan.isPreparedForPromotion }
 

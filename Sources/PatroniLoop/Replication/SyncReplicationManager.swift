@@ -141,7 +141,9 @@ final class SyncReplicationManager {
         switch step {
         case .writeSyncKey: false
         case .setSynchronousStandbyNames, .restoreConfiguredStandbyNames: true
-        case .noChangeNeeded, .waitForStandbys: now >= syncPlanner.standbyReconnectDeadline ?? now
+        case .noChangeNeeded, .waitForStandbys:
+            // A rewound member publishes `nosync` while it is listed, so blocked commits wait for the end of the fallback.
+            syncPlanner.lacksRequiredStandby || now >= syncPlanner.standbyReconnectDeadline ?? now
         }
     }
 
