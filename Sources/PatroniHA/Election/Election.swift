@@ -156,9 +156,13 @@ package struct Election: Sendable {
 
     // MARK: Waiting for a member's recovery
 
-    /// Returns a reason if a member that is still starting might have commits that the candidate lacks (HA-148).
+    /// Returns a reason if a member that is still starting might have commits that the candidate lacks (HA-148), or if the
+    /// candidate could not commit before a missing member has returned and has been rewound.
     func pendingRecovery(before candidate: Candidate) -> Reason? {
         guard waitsForRecovery, !isRequested(candidate) else { return nil }
+        if let member = required.memberStranded(by: candidate), replicas.allSatisfy({ $0.name == candidate.name }) {
+            return .awaitingPromotedMember(member)
+        }
         let isAnyCopyNeeded = sync != nil && validSyncKey == nil
         // Patroni never elects a replica that has no snapshot, so its former primary always wins, with all commits.
         let isPrimaryNeeded = hasDCSLostChanges || candidate.isAwaitingSnapshot

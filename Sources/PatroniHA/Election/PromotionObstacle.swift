@@ -204,6 +204,12 @@ extension Reason {
                 is waiting for up to primary_start_timeout for the crash recovery of \(leader), which might have more \
                 commits ("patronictl failover" ends the wait)
                 """)
+        case .awaitingPromotedMember(let member):
+            .other(
+                """
+                is waiting for up to primary_start_timeout for \(member), which is on a later timeline and would need a \
+                rewind or a reinit before it can confirm commits ("patronictl failover" ends the wait)
+                """)
         case .peerIsInPreferredSite(_, let site): .outsidePreferredSite(site)
         case .primaryStillAlive(let peer), .formerLeaderRunsWithoutAgent(let peer): .otherMemberStillPrimary(peer)
         case .notPromotingInMaintenanceMode, .dataDirectoryEmptyWhilePaused, .notRunningWhilePaused: .maintenanceMode

@@ -64,6 +64,11 @@ struct RequiredPosition: Sendable, Hashable {
         usesFallback && sync.fallback?.formerLeader.matches(candidate.name) == true && !candidate.isUnconfirmedClone
     }
 
+    /// Returns the member whose recorded timeline the candidate's promotion would abandon.
+    func memberStranded(by candidate: Candidate) -> MemberName? {
+        isFormerLeaderInFallback(candidate) && timeline(of: candidate) < recordedTimeline ? sync.leader : nil
+    }
+
     /// Returns a reason if a restore or a major upgrade has replaced the candidate's data.
     func replacement(of candidate: Candidate) -> Reason? {
         for replaced in replacedData {

@@ -75,6 +75,11 @@ extension Reason {
             not promoting because \(leader) is in crash recovery and might have more commits (waiting for \
             up to primary_start_timeout; "patronictl failover" ends the wait)
             """
+        case .awaitingPromotedMember(let member):
+            """
+            not promoting because \(member), the only member that can confirm commits, would need a rewind or a reinit \
+            (waiting for up to primary_start_timeout; "patronictl failover" ends the wait)
+            """
         case .unfinishedRebuild:
             "not promoting, because this member is being rebuilt from a backup and lacks commits from before the rebuild"
         case .behindSource:

@@ -51,6 +51,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case formerLeaderRunsWithoutAgent(MemberName)
     case confirmingFormerLeaderIsDown(MemberName)
     case formerLeaderIsRecovering(MemberName)
+    case awaitingPromotedMember(MemberName)
     case formerLeaderHasReturned(MemberName)
     /// An obstacle that a member does not report about itself, such as being unreachable.
     case cannotBePromoted(PromotionObstacle)
@@ -240,7 +241,7 @@ package enum Reason: Sendable, Hashable, Codable {
             "notHealthiestWhilePaused", backingOffAfterFailedPromotion =
             "backingOff", healthiestInLeaderRace = "healthiest", lostRace, formerLeaderRunsWithoutAgent, planUnreadable
         case peerHasLessToReplay, formerLeaderIsRecovering, registeringNewDatabase, confirmingFormerLeaderIsDown
-        case resettingKeysOfFormerRole, couldNotCommitAfterTakeover
+        case resettingKeysOfFormerRole, couldNotCommitAfterTakeover, awaitingPromotedMember
         case lockAcquisitionOutcomeUnknown = "raceUndecided", yieldingToCandidate = "yieldingTo", notSynchronous,
             raceBackoff, notInFailsafeMap, mayHaveFailsafePromise =
             "mayHavePromised", boundByFailsafePromise = "promisedToWait"

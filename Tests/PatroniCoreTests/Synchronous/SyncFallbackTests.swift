@@ -95,6 +95,22 @@ import Testing
         #expect(winner(by: trio, mode, hasHistory: hasHistory, among: alpha, confirming) != "alpha")
     }
 
+    @Test func `the former leader of a strict pair waits for its promoted successor`() {
+        var (cluster, settings) = (Cluster(), ClusterSettings())
+        settings.synchronousMode = .on
+        cluster.sync = strictValue(after: SyncState(leader: "alpha", standbys: ["beta"]), .on, members: "beta")
+        func outcome(after elapsed: Duration = .seconds(1), with others: PeerStatus...) -> Election.Outcome {
+            Election(cluster, settings, statuses: [replica("alpha", at: 50)] + others, request: nil, elapsed: elapsed)
+                .outcome
+        }
+        #expect(outcome() == .winner("alpha"))
+        cluster.history = TimelineHistory(rows: [.init(timeline: Timeline(1), switchpoint: LSN(50), reason: "")])
+        #expect(outcome() == .wait(.awaitingPromotedMember("beta")))
+        #expect(outcome(with: .standby("beta", at: 60, timeline: 2)) == .winner("beta"))
+        #expect(outcome(with: replica("gamma", at: 50)) == .winner("alpha"))
+        #expect(outcome(after: settings.primaryStartTimeout) == .winner("alpha"))
+    }
+
     @Test func `a leader that succeeds itself keeps a standby that has every commit`() {
         let sync = strictValue(after: SyncState(leader: "beta", standbys: ["alpha"]), .on, members: "gamma")
         let (alpha, gamma) = (replica("alpha", at: 100), replica("gamma", at: 150))
