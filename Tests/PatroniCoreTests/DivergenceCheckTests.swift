@@ -60,6 +60,15 @@ import Testing
         #expect(DivergenceCheck.evaluate(first, leaderTimeline: Timeline(1), leaderHistory: nil) == .notDiverged)
     }
 
+    @Test func `an empty timeline in the leader's history is not the last common range`() {
+        let history = TimelineHistory(historyFile: "1\t0/3000000\tx\n2\t0/3000000\tx\n")
+        let local = LocalWALEnd.standby(Timeline(2), replayed: LSN(.max))
+        let common = DivergenceCheck.lastCommonRange(
+            local, leaderTimeline: Timeline(3), history: history,
+            ownHistory: TimelineHistory(historyFile: "1\t0/3000000\tx\n"))
+        #expect(common?.timeline == Timeline(1) && common?.end == Self.lsn("0/3000000"))
+    }
+
     @Test func `only what both should have of our timeline is worth comparing`() {
         func shared(_ local: LocalWALEnd, _ leader: UInt32, _ end: String? = nil) -> TimelineRange? {
             DivergenceCheck.lastCommonRange(

@@ -121,6 +121,42 @@ import Testing
         }
     }
 
+    @Test func `the isolation ends without track_activities`() async throws {
+        try await withFailover(losesCommit: false) {
+            $0.parameters["track_activities"] = "off"
+        } _: { crashed, _ in
+            try await startAsReplica(crashed.database())
+            try await eventually("the new timeline") { (try? await crashed.value("SELECT id FROM later")) == "1" }
+        }
+    }
+
+    @Test(arguments: [true, false])
+    func `a segment that was archived before the crash is kept only if its copy differs`(isComplete: Bool) async throws
+    {
+        let member = try TestMember("crashed") {
+            $0.parameters["archive_mode"] = "on"
+            $0.parameters["archive_command"] = "false"
+            $0.recoveryConfiguration["restore_command"] = "cp ../%f %p"
+        }
+        try await withMembers(member) {
+            try await member.bootstrap()
+            let segment = try #require(await member.value("SELECT pg_walfile_name(pg_create_restore_point('a'))"))
+            try await member.value("SELECT pg_switch_wal()")
+            try await member.crash()
+            let files = member.server.files
+            let content = try FileReading.bytes(files.walDirectory.appending(segment), limit: 1 << 24)
+            try AtomicFile.write(
+                files.dataDirectory.appending("../\(segment)"), isComplete ? content : content.dropLast() + [1])
+            member.takeOwnership(of: ["../\(segment)"])
+            try await startAsReplica(member.database())
+            if isComplete {
+                try await eventually("the end of the backlog") { !ArchiveBacklog.exists(in: files) }
+            } else {
+                try await steadily("the backlog", for: .seconds(12)) { ArchiveBacklog.exists(in: files) }
+            }
+        }
+    }
+
     @Test func `a replica reports a timeline that it has reached from the archive`() async throws {
         try await withFailover(losesCommit: false) { crashed, _ in
             let database = try await crashed.database()
@@ -128,6 +164,65 @@ import Testing
             try await eventually("the new timeline") { (try? await crashed.value("SELECT id FROM later")) == "1" }
             let status = await database.server.monitor.observe(leaderTimeline: nil, by: soon()).status
             #expect(status.running?.timeline == Timeline(3))
+        }
+    }
+
+    @Test func `the partial segment of an abandoned promotion does not block the archive`() async throws {
+        let member = try TestMember("promoted") {
+            $0.parameters["archive_mode"] = "on"
+            $0.parameters["archive_command"] = "test ! -f ../%f && cp %p ../%f"
+            $0.recoveryConfiguration["restore_command"] = "cp ../%f %p"
+        }
+        try await withMembers(member) {
+            try await member.bootstrap()
+            let nextSegment = "SELECT pg_walfile_name(pg_create_restore_point('a'))"
+            let archive = member.server.files.dataDirectory.removingLastComponent()
+            let last = try #require(await member.value(nextSegment))
+            try AtomicFile.write(archive.appending(last + ".partial"), "from another promotion")
+            member.takeOwnership(of: ["../\(last).partial"])
+            try await member.crash()
+            let database = try await member.database()
+            try await startAsReplica(database)
+            try await member.promote()
+            let first = try #require(await member.value(nextSegment))
+            try await member.value("SELECT pg_switch_wal()")
+            try await eventually("the new timeline's first segment") {
+                _ = await database.server.monitor.observe(leaderTimeline: nil, by: soon())
+                return FileReading.exists(archive.appending(first))
+            }
+        }
+    }
+
+    @Test func `a replica that has selected an abandoned timeline is restarted`() async throws {
+        let (leader, replica) = (try TestMember("leader"), try TestMember("replica"))
+        try await withMembers(replica, leader) {
+            try await leader.bootstrap()
+            try await replica.clone(from: leader)
+            try await replica.startFollowing(leader)
+            try await replica.catchUp(with: leader)
+            let end = try #require(await leader.value("SELECT pg_current_wal_lsn()"))
+            try await replica.stop()
+            try await leader.stop()
+            try await leader.startFollowing(nil)
+            // The leader has no restore_command, and rejects a timeline that has branched before its replay LSN.
+            for server in [leader, replica] {
+                let history = HistoryFile.path(of: Timeline(2), in: server.server.files.walDirectory)
+                try AtomicFile.write(history, "1\t\(end)\tno recovery target specified\n")
+                server.takeOwnership(of: ["pg_wal/00000002.history"])
+            }
+            try await leader.promote()
+            try await leader.value("SELECT pg_create_physical_replication_slot('replica')")
+            let database = try await replica.database()
+            try await startAsReplica(database, following: .member(member(leader)))
+            let newest = HistoryFile.path(of: Timeline(3), in: replica.server.files.walDirectory)
+            try await eventually("the leader's history") { FileReading.exists(newest) }
+            for _ in 0..<2 {
+                #expect(try await replica.value("SELECT pg_is_in_recovery()") == "t")
+                #expect(await database.server.rewinder.divergence(from: member(leader)) == Divergence.none)
+            }
+            try #require(try await replica.control.read(by: soon()).state == .shutDownInRecovery)
+            try await startAsReplica(database, following: .member(member(leader)))
+            try await replica.catchUp(with: leader)
         }
     }
 

@@ -24,6 +24,7 @@ package enum AgentFile: String, Sendable, CaseIterable {
     case walReserve = "pg_wal/pgsql_tmp.reserve"
     case archiveBacklog = "pg_wal/pgsql_tmp.archive_backlog"
     case formerPrimary = "pg_wal/pgsql_tmp.former_primary"
+    case archivedSegment = "pg_wal/pgsql_tmp.archived_segment"
     case archivedHistory = "pg_wal/patroni.history"
     case archivedHistoryForUpgrade = "pg_wal/upgrade-history.tmp"
 

@@ -167,6 +167,10 @@ package enum DivergenceCheck {
         var common: TimelineRange?
         for (mine, their) in zip(ours, theirs) {
             guard mine.timeline == their.timeline, mine.begin == their.begin else { break }
+            // A server can be promoted from a timeline that it has selected without having any of its WAL.
+            let isEmptyAncestor =
+                mine.begin == mine.end && mine != ours.last || their.begin == their.end && their != theirs.last
+            if isEmptyAncestor { continue }
             common = TimelineRange(timeline: mine.timeline, begin: mine.begin, end: min(mine.end, their.end))
         }
         return common.flatMap { $0.begin < $0.end ? $0 : nil }

@@ -109,10 +109,26 @@ final class ArchiveBacklog {
         for file in pending {
             guard !isPrimary, ending == nil else { return }
             let result = try? await archiver.result(of: command, for: file, by: .distantFuture)
-            guard result?.isSuccess == true else { return await recordFailure(result, on: file) }
+            if result?.isSuccess != true, await !markDoneIfArchived(file) {
+                return await recordFailure(result, on: file)
+            }
         }
         base.log.info("archived the WAL that was left from this member's time as the primary")
         ending = .done
+    }
+
+    /// A crash can precede the `.done` file of a complete copy, and many commands refuse to archive a file twice.
+    private func markDoneIfArchived(_ file: String) async -> Bool {
+        guard let version = base.instance.version, let command = base.instance.server(version: version).restoreCommand
+        else { return false }
+        let files = archiver.files
+        let isArchived = await base.instance.binaries.inspectArchivedFile(
+            file, using: command, in: files.dataDirectory, as: .archivedSegment, by: base.time.now + .seconds(60)
+        ) { copy in
+            try? FileReading.bytes(copy, limit: 1 << 30)
+                == FileReading.bytes(files.walDirectory.appending(file), limit: 1 << 30)
+        }
+        return isArchived == true ? await archiver.markDone(file) : false
     }
 
     private func recordFailure(_ result: ProgramResult?, on file: String) async {

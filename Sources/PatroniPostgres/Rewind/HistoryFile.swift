@@ -28,6 +28,14 @@ package enum HistoryFile {
         return nil
     }
 
+    /// Returns a timeline after `own` that is not in the history of the newest one. This call blocks.
+    static func abandonedTimeline(after own: Timeline, in wal: FilePath) -> Timeline? {
+        guard let newest = newest(in: wal) else { return nil }
+        return timelines(in: wal).first { timeline in
+            timeline > own && timeline < newest.timeline && !newest.history.rows.contains { $0.timeline == timeline }
+        }
+    }
+
     package static func timelines(in wal: FilePath) -> [Timeline] {
         ((try? FileReading.entryNames(in: wal)) ?? []).compactMap { name in
             name.hasSuffix(".history") ? UInt32(name.prefix(8), radix: 16).map { Timeline($0) } : nil

@@ -121,6 +121,11 @@ struct OfflineWALArchiver: Sendable {
         ) { await ArchiveCommand.isUnsafeToInterrupt(command, under: $0) }
     }
 
+    /// Records that the archive has the file. Returns false if that has failed.
+    func markDone(_ file: String) async -> Bool {
+        (try? await result(of: "true", for: file, by: .distantFuture))?.isSuccess == true
+    }
+
     /// Returns the WAL files that are waiting to be archived (`.ready`). They are sorted as PostgreSQL's archiver sorts
     /// them: history files first, then the oldest segment first.
     func pendingFiles() async -> [String] {

@@ -25,6 +25,8 @@ final class Rewinder {
     /// Why the last run of `pg_rewind` was postponed or has to be repeated.
     private(set) var rewindRetryReason: String?
     private var lastErasedTornRecord: TornRecord?
+    /// The replica's position at the last comparison, and whether it has been restarted there.
+    private var lastCompared: (position: LocalWALEnd, wasRestarted: Bool)?
     /// The LSN at which the running replica was found to have diverged.
     private var divergedPosition: LSN?
 
@@ -89,6 +91,7 @@ final class Rewinder {
             // data loss is also recorded.
             if isStopped, position.isOfPrimary { _ = await lostWAL.preserveLostWAL(comparedWith: leader, called: name) }
             if !isStopped { await eraseTornRecord(server, leader: leader) }
+            if tracker.isRunning { await leaveAbandonedTimeline(at: position, server.files) }
             return .none
         case .diverged(let reason):
             formerPrimary.recordComparisonWithLeader(hasDiverged: true)
@@ -179,6 +182,19 @@ final class Rewinder {
         do throws(FileError) {
             try await offPool { () throws(FileError) in try record.erase(in: server.files.walDirectory) }
         } catch { log.error("\(error)") }
+    }
+
+    /// PostgreSQL changes its target only to a child of the timeline that it has selected, even if it has replayed none of that
+    /// timeline. Stops a replica that has made no progress since the last comparison, and might have selected a timeline that
+    /// was abandoned. The HA loop starts it again.
+    private func leaveAbandonedTimeline(at position: LocalWALEnd, _ files: ServerFiles) async {
+        guard let last = lastCompared, last.position == position else { return lastCompared = (position, false) }
+        guard !last.wasRestarted, case .standby(let own, _) = position,
+            let abandoned = await offPool({ HistoryFile.abandonedTimeline(after: own, in: files.walDirectory) })
+        else { return }
+        log.warning("restarting PostgreSQL, because it might be waiting for abandoned timeline \(abandoned)")
+        lastCompared = (position, true)
+        do throws(JobFailure) { try await controller.stop(.fast, by: nil) } catch { log.error("\(error)") }
     }
 
     // MARK: rewinding

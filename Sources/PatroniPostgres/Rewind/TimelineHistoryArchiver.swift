@@ -84,9 +84,30 @@ struct TimelineHistoryArchiver: Sendable {
     /// `own` is the primary's timeline.
     func run(_ own: Timeline) async {
         guard await waitUntilArchived(own) == .archived else { return }
+        async let partial: Void = skipDuplicatePartialSegment()
         for attempt in 1...maximumAttempts {
-            if await archiveMissingFiles(own, isLast: attempt == maximumAttempts) || shouldStop { return }
+            if await archiveMissingFiles(own, isLast: attempt == maximumAttempts) || shouldStop { break }
             await time.sleep(until: time.now + Self.retryDelay)
+        }
+        await partial
+    }
+
+    /// An abandoned promotion can have archived a `.partial` segment with the same name. An archive that refuses the second one
+    /// would get no later WAL. The first segment of the new timeline has the same records.
+    private func skipDuplicatePartialSegment() async {
+        guard let restoreCommand else { return }
+        let backlog = OfflineWALArchiver(files: files, binaries: binaries, logger: logger)
+        while !shouldStop, let file = await backlog.pendingFiles().first(where: { $0.hasSuffix(".partial") }) {
+            if await archiver.failedFile() == file,
+                await binaries.inspectArchivedFile(
+                    file, using: restoreCommand, in: files.dataDirectory, as: .archivedSegment,
+                    by: time.now + Self.restoreTimeout, FileReading.exists) == true,
+                await backlog.markDone(file)
+            {
+                logger.info("not archiving \(file), because the archive has that file from an earlier promotion")
+                return await archiver.wake()
+            }
+            await time.sleep(until: time.now + .seconds(2))
         }
     }
 

@@ -1,5 +1,6 @@
 // Expands and runs `archive_command` and `restore_command`.
 
+import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
@@ -64,5 +65,20 @@ extension PostgresBinaries {
         async throws(ProgramError) -> ProgramResult
     {
         try await run("/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "sh", dataDirectory.string, line], by: deadline)
+    }
+
+    /// Fetches `name` from the archive into `copy`, and returns what `inspect` finds in it, or nil if the fetch has failed.
+    /// `inspect` is allowed to block. The copy is removed afterwards.
+    func inspectArchivedFile<Value: Sendable>(
+        _ name: String, using restoreCommand: String, in dataDirectory: FilePath, as copy: AgentFile,
+        by deadline: Moment,
+        _ inspect: @escaping @Sendable (FilePath) -> Value?
+    ) async -> Value? {
+        let line = ArchiveCommand.expand(restoreCommand, path: copy.rawValue, file: name)
+        let isFetched = (try? await runArchiveCommand(line, in: dataDirectory, by: deadline))?.isSuccess == true
+        return await offPool {
+            defer { try? FileTree.remove(copy.path(in: dataDirectory)) }
+            return isFetched ? inspect(copy.path(in: dataDirectory)) : nil
+        }
     }
 }

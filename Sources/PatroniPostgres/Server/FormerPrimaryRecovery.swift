@@ -17,12 +17,6 @@ import SystemPackage
 /// leader was available for the comparison, the history comes from the archive.
 @PostgresActor
 final class FormerPrimaryRecovery {
-    /// Returns a row only if the startup process has found no further WAL.
-    private static let endOfReplayQuery = """
-        SELECT pg_catalog.pg_last_wal_replay_lsn() AS replayed FROM pg_catalog.pg_stat_activity
-         WHERE backend_type = 'startup' AND wait_event = 'RecoveryRetrieveRetryInterval'
-        """
-
     private let base: BaseComponents
     /// The postmaster that is known to run without the marker.
     private var releasedPID: Int32?
@@ -161,9 +155,14 @@ final class FormerPrimaryRecovery {
         }
         // PostgreSQL starts the WAL receiver only at the end of the local WAL.
         if standby.received != nil { return standby.replayed }
+        // PostgreSQL 13 reports no wait events without `track_activities`. The scan of `pg_wal` then shows the end.
+        let query = """
+            SELECT pg_catalog.pg_last_wal_replay_lsn() AS replayed FROM pg_catalog.pg_stat_activity
+             WHERE backend_type = 'startup' AND (wait_event = 'RecoveryRetrieveRetryInterval'
+                OR \(standby.endOfLocalWAL == nil) AND pg_catalog.current_setting('track_activities') = 'off')
+            """
         repeat {
-            let rows = try? await base.connections.statusInspector.query(
-                Self.endOfReplayQuery, by: base.time.now + .seconds(2))
+            let rows = try? await base.connections.statusInspector.query(query, by: base.time.now + .seconds(2))
             if let end = rows?.first?.lsn("replayed") { return end }
             await base.time.sleep(until: base.time.now + .milliseconds(10))
         } while base.time.now < deadline && !Task.isCancelled
@@ -174,21 +173,17 @@ final class FormerPrimaryRecovery {
     private func newestArchivedHistory(after own: Timeline, version: Int) async -> (Timeline, TimelineHistory)? {
         let server = base.instance.server(version: version)
         guard let command = server.restoreCommand else { return nil }
-        let (data, copy) = (server.files.dataDirectory, AgentFile.archivedHistory)
+        let data = server.files.dataDirectory
         var newest: (timeline: Timeline, history: TimelineHistory)?
         while true {
             let timeline = (newest?.timeline ?? own).next
-            let line = ArchiveCommand.expand(
-                command, path: copy.rawValue, file: HistoryFile.path(of: timeline, in: data).fileName)
-            let result = try? await base.instance.binaries.runArchiveCommand(
-                line, in: data, by: base.time.now + .seconds(60))
-            let text = await offPool {
-                defer { try? FileTree.remove(copy.path(in: data)) }
-                return try? FileReading.text(copy.path(in: data))
+            let text = await base.instance.binaries.inspectArchivedFile(
+                HistoryFile.path(of: timeline, in: data).fileName, using: command, in: data, as: .archivedHistory,
+                by: base.time.now + .seconds(60)
+            ) { try? FileReading.text($0) }
+            guard let history = text.map(TimelineHistory.init(historyFile:)), !history.rows.isEmpty else {
+                return newest
             }
-            guard result?.isSuccess == true, let history = text.map(TimelineHistory.init(historyFile:)),
-                !history.rows.isEmpty
-            else { return newest }
             newest = (timeline, history)
         }
     }
