@@ -32,6 +32,7 @@ struct Candidate: Sendable, Hashable {
     var obstacle: Reason?
     /// Whether the member's tags and its watchdog allow a promotion.
     var isPromotable: Bool
+    var canBeSynchronous: Bool
     /// Whether the member held the leader lock last.
     var isFormerLeader = false
     /// Whether the former leader was rebooted or fenced, has returned in time, and has not been replaced. Its promotion is
@@ -77,6 +78,7 @@ struct Candidate: Sendable, Hashable {
         isRebuilding = member?.rebuild?.step == .replay
         let hasWatchdogFailed = response?.hasWatchdogFailed == true && !settings.isPaused
         isReturningLeader = response?.isRecoveringAsLeader == true && !isUnconfirmedClone && !hasWatchdogFailed
+        canBeSynchronous = tags.canBeSynchronous
         isPromotable = (tags.isEligibleForPromotion || isReturningLeader) && !hasWatchdogFailed
         // The member key outlasts an agent that is stalled by its recovery.
         isStarting = server.position == nil && (isReturningLeader || (response?.state ?? member?.state) == .starting)

@@ -160,7 +160,9 @@ package struct Election: Sendable {
     /// candidate could not commit before a missing member has returned and has been rewound.
     func pendingRecovery(before candidate: Candidate) -> Reason? {
         guard waitsForRecovery, !isRequested(candidate) else { return nil }
-        if let member = required.memberStranded(by: candidate), replicas.allSatisfy({ $0.name == candidate.name }) {
+        if let member = required.memberStranded(by: candidate),
+            !replicas.contains(where: { $0.name != candidate.name && ($0.canBeSynchronous || $0.name.matches(member)) })
+        {
             return .awaitingPromotedMember(member)
         }
         let isAnyCopyNeeded = sync != nil && validSyncKey == nil

@@ -108,6 +108,8 @@ import Testing
         #expect(outcome() == .wait(.awaitingPromotedMember("beta")))
         #expect(outcome(with: .standby("beta", at: 60, timeline: 2)) == .winner("beta"))
         #expect(outcome(with: replica("gamma", at: 50)) == .winner("alpha"))
+        cluster.members = [Member.replica("gamma").tagged("nosync")]
+        #expect(outcome(with: replica("gamma", at: 50)) == .wait(.awaitingPromotedMember("beta")))
         #expect(outcome(after: settings.primaryStartTimeout) == .winner("alpha"))
     }
 
