@@ -97,7 +97,8 @@ struct Scenario: Sendable, CustomTestStringConvertible {
         Scenario(
             name: "a standby is promoted, the old primary diverged and is rewound",
             steps: three + [
-                .freeze("b"), .freeze("c"), .commit(on: "a"), .kill("a"), .thaw("b"), .thaw("c"), .promote("b"),
+                .stop("b", .fast), .stop("c", .fast), .commit(on: "a"), .kill("a"), .startStandby("b", of: "a"),
+                .startStandby("c", of: "a"), .promote("b"),
                 .follow("c", "b"), .commit(on: "b"), .checkpoint("b"), .compare("a", with: "b"),
                 .startStandby("a", of: "b"), .compare("a", with: "b"), .stop("a", .fast), .rewind("a", from: "b"),
                 .startStandby("a", of: "b"), .commit(on: "b"), .compare("a", with: "b"),
