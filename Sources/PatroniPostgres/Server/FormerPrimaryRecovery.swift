@@ -25,6 +25,8 @@ final class FormerPrimaryRecovery {
     private var attempt: PendingValue<Bool>?
     /// The result of the last comparison since the server was a primary.
     private var hasDiverged: Bool?
+    /// The server's timeline, and the newest one in the archive if the server has diverged from it.
+    private var rejectedArchive: (own: Timeline, newest: Timeline)?
 
     init(_ base: BaseComponents) { self.base = base }
 
@@ -64,7 +66,7 @@ final class FormerPrimaryRecovery {
     /// PostgreSQL can accept connections before it has replayed its own WAL.
     func advance(_ status: ServerStatus, by deadline: Moment) async -> ServerStatus {
         guard let running = status.running, let pid = base.tracker.runningPostmaster?.pid else { return status }
-        if running.isPrimary { hasDiverged = nil }
+        if running.isPrimary { (hasDiverged, rejectedArchive) = (nil, nil) }
         if pid == releasedPID || pid == examinedPID && hasDiverged == true { return status }
         let (files, time) = (ServerFiles(base.instance.settings), base.time)
         let isPending = await offPool(by: deadline, time: time) { Self.isPending(in: files) }
@@ -96,8 +98,22 @@ final class FormerPrimaryRecovery {
         return false
     }
 
-    /// Call it before a promotion, for which PostgreSQL looks up the timeline IDs in the archive.
-    func endIsolation() async {
+    /// A promotion must not reuse a timeline ID of the archive. PostgreSQL 13 cannot look them up before its next restart.
+    func prepareForPromotion() async throws(JobFailure) {
+        let files = ServerFiles(base.instance.settings)
+        let wasIsolated = await offPool { Self.isPending(in: files) }
+        await endIsolation()
+        guard wasIsolated, let (own, newest) = rejectedArchive, base.instance.version ?? .max < 140_000 else { return }
+        let wal = files.walDirectory
+        let used = (own.next.rawValue...newest.rawValue).map { Timeline($0) }
+        do throws(FileError) {
+            try await changeFileUnlessJobCancelled(wal) { () throws(FileError) in
+                try SkippedTimelines.writePlaceholders(for: used, parentTimeline: own, in: wal)
+            }
+        } catch { throw JobFailure(error.description) }
+    }
+
+    private func endIsolation() async {
         let files = ServerFiles(base.instance.settings)
         guard await offPool({ Self.isPending(in: files) && (try? DurableFile.remove(Self.marker(in: files))) != nil })
         else { return }
@@ -133,7 +149,7 @@ final class FormerPrimaryRecovery {
             DivergenceCheck.evaluate(local, leaderTimeline: timeline, leaderHistory: history) != .notDiverged
         else { return }
         base.log.warning("not using restore_command: the local WAL has diverged from archived timeline \(timeline)")
-        hasDiverged = hasDiverged ?? true
+        (hasDiverged, rejectedArchive) = (hasDiverged ?? true, (local.timeline, timeline))
     }
 
     /// A promotion replays the archive's WAL only up to the timeline that PostgreSQL has already selected. PostgreSQL copies
