@@ -121,6 +121,18 @@ import Testing
         }
     }
 
+    @Test func `a promotion skips an archived timeline from which the member has diverged`() async throws {
+        try await withFailover(losesCommit: true) { crashed, _ in
+            let database = try await crashed.database()
+            try await startAsReplica(database)
+            // PostgreSQL must be able to read a placeholder that the test writes as root.
+            chmod(crashed.server.files.walDirectory.string, 0o2750)
+            let reservation = TimelineIDReservation(currentTimeline: Timeline(2), in: nil)
+            try await database.server.postmaster.promote(reservation, by: soon(60)) {}
+            #expect(try await crashed.value("SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)") == "00000004")
+        }
+    }
+
     @Test func `the isolation ends without track_activities`() async throws {
         try await withFailover(losesCommit: false) {
             $0.parameters["track_activities"] = "off"
@@ -146,7 +158,7 @@ import Testing
             let files = member.server.files
             let content = try FileReading.bytes(files.walDirectory.appending(segment), limit: 1 << 24)
             try AtomicFile.write(
-                files.dataDirectory.appending("../\(segment)"), isComplete ? content : content.dropLast() + [1])
+                files.dataDirectory.appending("../\(segment)"), isComplete ? content : Array(content.dropLast()))
             member.takeOwnership(of: ["../\(segment)"])
             try await startAsReplica(member.database())
             if isComplete {
@@ -226,6 +238,29 @@ import Testing
         }
     }
 
+    @Test(arguments: [("cp ../%f %p", false, true), ("cp ../%f %p", true, false), ("", false, false)])
+    func `a timeline continues only if the archive is known to end before the shutdown`(
+        restoreCommand: String, hasLaterWAL: Bool, continues: Bool
+    ) async throws {
+        let member = try TestMember("single") {
+            $0.parameters["archive_mode"] = "on"
+            $0.parameters["archive_command"] = "cp %p ../%f"
+            $0.recoveryConfiguration["restore_command"] = .string(restoreCommand)
+        }
+        try await withMembers(member) {
+            try await member.bootstrap()
+            try await member.value("CREATE UNLOGGED TABLE t (n int)")
+            try await member.stop()
+            if hasLaterWAL {
+                let segment = try #require(await member.control.lastCheckpointSegment(by: soon()))
+                try AtomicFile.write(member.server.files.dataDirectory.appending("../\(segment)"), "from a later start")
+                member.takeOwnership(of: ["../\(segment)"])
+            }
+            let observation = try await member.database().server.monitor.observe(leaderTimeline: nil, by: soon(30))
+            #expect(observation.timelineContinuation == (continues ? .desirable : nil))
+        }
+    }
+
     @Test func `an unlogged table is found in a tablespace`() async throws {
         let member = try TestMember("single")
         try await withMembers(member) {
@@ -235,9 +270,9 @@ import Testing
             member.takeOwnership(of: ["../space"])
             try await member.value("CREATE TABLESPACE space LOCATION '\(location)'")
             try await member.value("CREATE TABLE logged (n int) TABLESPACE space")
-            #expect(UnloggedRelations.areAbsent(in: data))
+            #expect(CleanShutdownExaminer.lacksUnloggedRelations(in: data))
             try await member.value("CREATE UNLOGGED TABLE t (n int) TABLESPACE space")
-            #expect(!UnloggedRelations.areAbsent(in: data))
+            #expect(!CleanShutdownExaminer.lacksUnloggedRelations(in: data))
         }
     }
 

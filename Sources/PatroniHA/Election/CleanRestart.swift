@@ -9,12 +9,15 @@ enum CleanRestart {
     static let rule = Rule(
         "continue-as-primary",
         """
-        If the last leader was shut down cleanly, might have unlogged tables, no member has been promoted since, and this member would win the \
-        election, the agent acquires the leader lock before it starts PostgreSQL as the primary. A start as a replica \
-        would empty those tables.
+        If the last leader was shut down cleanly, has unlogged tables, and would win the election, the agent acquires the \
+        leader lock before it starts PostgreSQL as the primary. A start as a replica would empty those tables. The DCS, \
+        the other members and the archive must all show that no WAL has followed the shutdown.
         """
     ) { situation in
         guard let replica = replicaAtEndOfTimeline(situation) else { return nil }
+        guard situation.observation.timelineContinuation == .desirable else {
+            return .endCycle(.examiningStoppedPrimary, again: .milliseconds(100))
+        }
         switch situation.facts.lockAcquisition {
         case .held: return .endCycle(.healthiestInLeaderRace, again: .zero)
         case .lostTo: return .endCycle(.lostRace, again: .milliseconds(100))
@@ -30,10 +33,10 @@ enum CleanRestart {
         return .act(.acquireLeaderLock, because: .healthiestInLeaderRace)
     }
 
-    /// Whether the stopped server has data that only a start as the primary keeps.
+    /// Whether the stopped server might have data that only a start as the primary keeps.
     static func isWorthwhile(_ situation: Situation) -> Bool {
         situation.ruleState.role == .primary && situation.controlData?.state == .shutDown
-            && situation.observation.lacksUnloggedRelations != true
+            && situation.observation.timelineContinuation != nil
     }
 
     /// Returns the status that the stopped server would have as a replica. Returns nil unless the DCS shows that the server's

@@ -64,8 +64,7 @@ package struct Observation: Sendable, Hashable, Codable {
     package var savedUnfencedLeader: Member?
     /// Since when PostgreSQL has not responded to any query, including those between cycles.
     package var serverUnresponsiveSince: Moment?
-    /// True if the server is a cleanly stopped primary that is known to have no unlogged relation.
-    package var lacksUnloggedRelations: Bool?
+    package var timelineContinuation: TimelineContinuation?
     /// See ``LeaderLease/extendedAt``.
     package var leaseExtendedAt: Moment?
 
@@ -79,7 +78,7 @@ package struct Observation: Sendable, Hashable, Codable {
         case failsafe, sealedFailover = "sealing", nameConflict, dcsRollback = "rollback", hasPendingPromotionRequest =
             "hasPromotionRequest", postgresSuspendedSince = "suspendedSince", isUnconfirmedClone,
             needsHandoverPreparation, isHandoverPrepared, failedUpstream, savedUnfencedLeader, wasRestoredWithoutLeader
-        case backupReplayFailure, backupReplayTarget, serverUnresponsiveSince, leaseExtendedAt, lacksUnloggedRelations
+        case backupReplayFailure, backupReplayTarget, serverUnresponsiveSince, leaseExtendedAt, timelineContinuation
     }
 
     package init(

@@ -80,6 +80,7 @@ extension Reason {
             not promoting because \(member), the only member that can confirm commits, would need a rewind or a reinit \
             (waiting for up to primary_start_timeout; "patronictl failover" ends the wait)
             """
+        case .examiningStoppedPrimary: "checking for unlogged tables and later WAL before PostgreSQL starts"
         case .unfinishedRebuild:
             "not promoting, because this member is being rebuilt from a backup and lacks commits from before the rebuild"
         case .behindSource:

@@ -89,7 +89,7 @@ final class ObservationBuilder {
         observation.savedUnfencedLeader = cluster.rollbackDetector.lastSeen.unfencedLeader
         observation.serverUnresponsiveSince = postgres.unresponsiveSince
         observation.leaseExtendedAt = lease.current.extendedAt
-        observation.lacksUnloggedRelations = server.lacksUnloggedRelations ? true : nil
+        observation.timelineContinuation = server.timelineContinuation
         observation.nameConflict = duplicates.conflict
         observation.dcsRollback = cluster.rollbackDetector.rollback
         observation.hasPendingPromotionRequest = server.hasPromotionRequest ? true : nil

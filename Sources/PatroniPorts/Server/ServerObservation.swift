@@ -35,8 +35,7 @@ package struct ServerObservation: Sendable {
     package var isSuspended = false
     /// Whether the data directory was cloned or restored, and ``Bootstrapping/confirmClone(by:)`` has not been called since.
     package var isUnconfirmedClone = false
-    /// Whether the server is a cleanly stopped primary that is known to have no unlogged relation.
-    package var lacksUnloggedRelations = false
+    package var timelineContinuation: TimelineContinuation?
     package var backupReplay: BackupReplayStatus?
     package var diagnosticConditions = ServerDiagnosticConditions()
 

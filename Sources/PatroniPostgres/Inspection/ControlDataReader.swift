@@ -111,6 +111,11 @@ package struct ControlDataReader: Sendable {
         return reader.next() != nil && reader.next() != nil
     }
 
+    /// Returns the name of the WAL segment that contains the redo point of the last checkpoint.
+    func lastCheckpointSegment(by deadline: Moment) async -> String? {
+        try? await pgControldataOutput(by: deadline).first { $0.label == "Latest checkpoint's REDO WAL file" }?.value
+    }
+
     /// Returns all labels and values that pg_controldata prints, in order (HA-082).
     package func pgControldataOutput(environment: [String: String] = [:], by deadline: Moment)
         async throws(ControlDataError) -> [(

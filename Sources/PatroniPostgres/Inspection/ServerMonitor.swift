@@ -36,7 +36,7 @@ final class ServerMonitor {
     private let storage: StorageProbe
     private let snapshotWait: SnapshotWaitProbe
     private let formerPrimary: FormerPrimaryRecovery
-    private let unloggedRelations = UnloggedRelations()
+    private let cleanShutdown: CleanShutdownExaminer
     private let health: HealthInspector
     private let source: SourceMonitor
 
@@ -56,6 +56,7 @@ final class ServerMonitor {
         rebuilder: any ReplicaRebuilding, formerPrimary: FormerPrimaryRecovery
     ) {
         instance = base.instance
+        cleanShutdown = CleanShutdownExaminer(base)
         tracker = base.tracker
         connections = base.connections
         time = base.time
@@ -134,9 +135,8 @@ final class ServerMonitor {
         observation.isUnconfirmedClone = await isUnconfirmedClone(by: deadline)
         if status == .stopped, case .initialized(let control) = directory, control.state == .shutDown {
             // Only the first start is worth a wait. A server that has just stopped is usually about to follow its successor.
-            observation.lacksUnloggedRelations = await unloggedRelations.areAbsent(
-                in: instance.settings.dataDirectory, control, by: tracker.lastExitTime == nil ? deadline : time.now,
-                time: time)
+            observation.timelineContinuation = await cleanShutdown.continuation(
+                after: control, by: tracker.lastExitTime == nil ? deadline : time.now)
         }
         observation.diagnosticConditions = await conditions(by: deadline)
         if instance.cluster.useSlots, status.running != nil { observation.slotProblems = slots.problemsBySlotName }

@@ -121,8 +121,7 @@ final class ArchiveManager {
 
     func archiveShutdownSegment(by deadline: Moment) async throws(JobFailure) {
         let server = try await instance.server()
-        guard let report = try? await instance.controlDataReader.pgControldataOutput(by: time.now + .seconds(5)),
-            let segment = report.first(where: { $0.label == "Latest checkpoint's REDO WAL file" })?.value
+        guard let segment = await instance.controlDataReader.lastCheckpointSegment(by: time.now + .seconds(5))
         else { throw JobFailure("Cannot extract latest checkpoint's WAL file name") }
         let values = OfflineSettingsReader(files: server.files, binaries: instance.binaries)
         guard let command = await values.archiveCommand(by: deadline) else {

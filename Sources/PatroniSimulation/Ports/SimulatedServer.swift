@@ -98,7 +98,7 @@ struct SimulatedServer: AllServerCapabilities {
             )
         }
         look.isUnconfirmedClone = world.members[member].isUnconfirmedClone
-        look.lacksUnloggedRelations = world.plan.seed % 2 == 1
+        look.timelineContinuation = world.plan.seed % 2 == 1 ? nil : .desirable
         return look
     }
 

@@ -7,7 +7,7 @@ import Testing
 @testable import PatroniSupport
 
 @Suite("Clean restart") struct CleanRestartTests {
-    private static let stopped = Observation.crashedPrimary.unlocked
+    private static let stopped = Observation.crashedPrimary.unlocked.with { $0.timelineContinuation = .desirable }
         .control { ($0.state, $0.checkpoint) = (.shutDown, LSN(100)) }.cluster { $0.status.leaderLSN = LSN(100) }
 
     private static func startsAsReplica(_ sentence: String, _ observation: Observation, peer: PeerStatus? = nil) -> Row
@@ -26,7 +26,12 @@ import Testing
             fires: "recovery/continue-as-primary", doing: [.acquireLeaderLock], then: .settles(.healthiestInLeaderRace)),
         startsAsReplica("a replica has all WAL", stopped, peer: .standby("beta", at: 220)),
         startsAsReplica("a member is on a later timeline", stopped, peer: .standby("beta", at: 90, timeline: 2)),
-        startsAsReplica("there are no unlogged tables", stopped.with { $0.lacksUnloggedRelations = true }),
+        Row(
+            "the start waits for the examination", stopped.with { $0.timelineContinuation = .undecided },
+            fires: "recovery/continue-as-primary", then: .settles(.examiningStoppedPrimary)),
+        startsAsReplica(
+            "there are no unlogged tables, or the archive has later WAL", stopped.with { $0.timelineContinuation = nil }
+        ),
         startsAsReplica("the primary has crashed", stopped.control { $0.state = .inProduction }),
         startsAsReplica("the data is an older copy", stopped.cluster { $0.status.leaderLSN = LSN(101) }),
         startsAsReplica("the DCS has no LSN", stopped.cluster { $0.status.leaderLSN = nil }),
