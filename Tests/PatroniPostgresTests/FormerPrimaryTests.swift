@@ -122,7 +122,11 @@ import Testing
     }
 
     @Test func `a promotion skips an archived timeline from which the member has diverged`() async throws {
-        try await withFailover(losesCommit: true) { crashed, _ in
+        try await withFailover(losesCommit: true) {
+            // An archive has the leader's incomplete copy of the last segment only as a `.partial` file.
+            let command = $0.recoveryConfiguration["restore_command"]?.string ?? ""
+            $0.recoveryConfiguration["restore_command"] = .string("case %f in *.history) \(command);; *) false;; esac")
+        } _: { crashed, _ in
             let database = try await crashed.database()
             try await startAsReplica(database)
             // PostgreSQL must be able to read a placeholder that the test writes as root.
