@@ -48,8 +48,8 @@ final class CleanShutdownExaminer {
         return shouldContinue ? .desirable : nil
     }
 
-    /// PostgreSQL writes the shutdown checkpoint to a new segment, which it archives only after a later start. An archive that
-    /// cannot be read might have anything.
+    /// PostgreSQL writes the shutdown checkpoint to a new segment, which it archives only after a later start. As in PostgreSQL,
+    /// a failure of `restore_command` counts as a missing file.
     private func archiveLacksLaterWAL(than control: ControlData) async -> Bool {
         let deadline = time.now + .seconds(60)
         guard let server = try? await instance.server(), let timeline = control.timeline else { return false }

@@ -7,6 +7,7 @@ import PatroniHA
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 
 @PostgresActor
 final class Rewinder {
@@ -128,6 +129,7 @@ final class Rewinder {
         {
             return (.standby(timeline, replayed: waiting.position), isStopped: false)
         }
+        await endInterruptedBackup(rewind)
         guard let control = try? await instance.controlDataReader.read(by: time.now + .seconds(2)) else {
             throw JobFailure("could not read the control file")
         }
@@ -150,6 +152,20 @@ final class Rewinder {
             control.state.wasPrimary
             ? .crashedPrimary(last.timeline, end: last.end) : .standby(last.timeline, replayed: last.end)
         return (position, isStopped: !tracker.isRunning)
+    }
+
+    /// A primary that has crashed during an exclusive backup keeps its `backup_label`. As a replica, it would wait for the end
+    /// of that backup forever, so it needs crash recovery although that makes it diverge. PostgreSQL 15 has no such backups.
+    private func endInterruptedBackup(_ rewind: Rewind) async {
+        let label = rewind.server.files.dataDirectory.appending("backup_label")
+        guard await offPool({ try? FileReading.text(label) })?.contains("BACKUP METHOD: pg_start_backup") == true,
+            let control = try? await instance.controlDataReader.read(by: time.now + .seconds(2)),
+            [.inProduction, .startingUp].contains(control.state), control.allowsRewind,
+            await tracker.terminateOrphans(),
+            !tracker.isRunning
+        else { return }
+        await preparer.removeEmptyLockFiles()
+        if let problem = await rewind.recoverInSingleUserMode() { log.error("\(problem)") }
     }
 
     /// If the replica is blocked waiting for the rest of an incomplete WAL record (``TornRecord``), stops the replica

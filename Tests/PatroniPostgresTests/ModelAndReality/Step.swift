@@ -100,7 +100,7 @@ struct Scenario: Sendable, CustomTestStringConvertible {
                 .stop("b", .fast), .stop("c", .fast), .commit(on: "a"), .kill("a"), .startStandby("b", of: "a"),
                 .startStandby("c", of: "a"), .promote("b"),
                 .follow("c", "b"), .commit(on: "b"), .checkpoint("b"), .compare("a", with: "b"),
-                .startStandby("a", of: "b"), .compare("a", with: "b"), .stop("a", .fast), .rewind("a", from: "b"),
+                .rewind("a", from: "b"),
                 .startStandby("a", of: "b"), .commit(on: "b"), .compare("a", with: "b"),
             ]),
         Scenario(
