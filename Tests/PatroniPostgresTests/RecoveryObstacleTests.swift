@@ -77,7 +77,8 @@ import Testing
                     leader: old.server.settings.replicationConnection(to: new.endpoint), by: soon())
                 return found != nil
             }
-            try await old.stop()
+            // A WAL receiver that is ahead of its upstream can ignore a fast shutdown for `wal_receiver_timeout`.
+            try await old.stop(.immediate)
             try #require(found).erase(in: old.server.files.walDirectory)
             try await old.startFollowing(new)
             try await old.catchUp(with: new)
