@@ -80,6 +80,8 @@ extension IntegrationTests {
                 let leader = try await cluster.waitForLeader(otherThan: old, within: .seconds(50))
                 try await cluster.write("INSERT INTO rows (t) VALUES ('after the crash')")
                 try await Shell.check("touch \(old.dataDirectory)/marker")
+                // Kubernetes sets this mode when it mounts a volume with fsGroup, and crash recovery refuses it.
+                try await Shell.check("chmod 2770 \(old.dataDirectory)")
                 try old.start()
                 try await cluster.waitForStreaming(old, within: .seconds(90))
                 let rows = try await old.sql(

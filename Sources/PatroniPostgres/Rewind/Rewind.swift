@@ -253,7 +253,8 @@ package struct Rewind: Sendable {
         from leader: ServerAddress, by deadline: Moment = .distantFuture, keep: () async -> String? = { nil }
     ) async -> RewindOutcome {
         // An earlier run can have left incomplete copies of the source's segments, which must not be archived.
-        let isFirstRun = (try? await marker.state()) == .absent
+        let isFirstRun: Bool
+        do { isFirstRun = try await marker.state() == .absent } catch { return .postponed(error.explanation) }
         if isFirstRun { await archivePendingWAL(by: deadline) }
         if let problem = await rewindSourceProblem(with: leader, by: queryDeadline) { return .postponed(problem) }
         if await needsCrashRecovery(), let problem = await recoverInSingleUserMode(by: deadline) {

@@ -164,8 +164,13 @@ final class Rewinder {
             await tracker.terminateOrphans(),
             !tracker.isRunning
         else { return }
-        await preparer.removeEmptyLockFiles()
+        await prepareForCrashRecovery()
         if let problem = await rewind.recoverInSingleUserMode() { log.error("\(problem)") }
+    }
+
+    private func prepareForCrashRecovery() async {
+        do throws(JobFailure) { try await preparer.correctPermissions() } catch { log.error("\(error)") }
+        await preparer.removeEmptyLockFiles()
     }
 
     /// If the replica is blocked waiting for the rest of an incomplete WAL record (``TornRecord``), stops the replica
@@ -242,7 +247,7 @@ final class Rewinder {
         {
             outcome = .postponed("the volume that contains \"\(path)\" is full")
         } else {
-            await preparer.removeEmptyLockFiles()
+            await prepareForCrashRecovery()
             outcome = await rewind.run(from: source) {
                 await self.lostWAL.preserveLostWAL(comparedWith: source, called: "\(source)")
             }
