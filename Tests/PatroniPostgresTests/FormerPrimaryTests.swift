@@ -264,7 +264,10 @@ import Testing
         }
     }
 
-    @Test(arguments: [("cp ../%f %p", false, true), ("cp ../%f %p", true, false), ("", false, false)])
+    @Test(arguments: [
+        ("cp ../%f %p", false, true), ("cp ../%f %p", true, false), ("", false, false),
+        ("missing-program %f %p", false, false),
+    ])
     func `a timeline continues only if the archive is known to end before the shutdown`(
         restoreCommand: String, hasLaterWAL: Bool, continues: Bool
     ) async throws {

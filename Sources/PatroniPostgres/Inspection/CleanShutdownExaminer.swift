@@ -48,8 +48,7 @@ final class CleanShutdownExaminer {
         return shouldContinue ? .desirable : nil
     }
 
-    /// PostgreSQL writes the shutdown checkpoint to a new segment, which it archives only after a later start. As in PostgreSQL,
-    /// a failure of `restore_command` counts as a missing file.
+    /// PostgreSQL writes the shutdown checkpoint to a new segment, which it archives only after a later start.
     private func archiveLacksLaterWAL(than control: ControlData) async -> Bool {
         let deadline = time.now + .seconds(60)
         guard let server = try? await instance.server(), let timeline = control.timeline else { return false }
@@ -59,16 +58,15 @@ final class CleanShutdownExaminer {
                     by: deadline)
             {
             case .off: true
-            case .command(let command): !["%p", "%f"].contains(where: command.contains)
+            case .command(let command): !ArchiveCommand.canStoreFiles(command)
             case .libraryOrUnconfigured, .unknown: false
             }
         }
         guard let segment = await instance.controlDataReader.lastCheckpointSegment(by: deadline) else { return false }
         for name in [HistoryFile.path(of: timeline.next, in: "").fileName, segment] {
-            let exists = await instance.binaries.inspectArchivedFile(
-                name, using: command, in: server.files.dataDirectory, as: .archivedSegment, by: deadline,
-                FileReading.exists)
-            if exists == true || time.now >= deadline { return false }
+            let exists = await instance.binaries.isArchived(
+                name, using: command, in: server.files.dataDirectory, as: .archivedSegment, by: deadline)
+            if exists != false { return false }
         }
         return true
     }

@@ -122,7 +122,7 @@ final class ArchiveBacklog {
         guard let version = base.instance.version, let command = base.instance.server(version: version).restoreCommand
         else { return false }
         let files = archiver.files
-        let isArchived = await base.instance.binaries.inspectArchivedFile(
+        let isArchived = try? await base.instance.binaries.inspectArchivedFile(
             file, using: command, in: files.dataDirectory, as: .archivedSegment, by: base.time.now + .seconds(60)
         ) { copy in
             try? FileReading.bytes(copy, limit: 1 << 30)

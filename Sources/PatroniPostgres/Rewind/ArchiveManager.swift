@@ -86,9 +86,7 @@ final class ArchiveManager {
         let sql = StreamedArchive.evidenceQuery(memberRole: instance.settings.replication.username)
         let row = try? await SQLConnection.queryOnce(login, sql, by: deadline, time: time).first
         guard let row, !row.bool("is_streaming") else { return false }
-        // A command that uses neither the path nor the name of the file, such as `/bin/true`, cannot store it.
-        if ["%p", "%f"].contains(where: (row["command"] ?? "").contains) { return true }
-        return !row.bool("has_other_role")
+        return ArchiveCommand.canStoreFiles(row["command"] ?? "") || !row.bool("has_other_role")
     }
 
     func streamingReplicaNames(by deadline: Moment) async -> [String] {

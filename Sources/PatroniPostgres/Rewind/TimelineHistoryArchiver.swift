@@ -99,9 +99,9 @@ struct TimelineHistoryArchiver: Sendable {
         let backlog = OfflineWALArchiver(files: files, binaries: binaries, logger: logger)
         while !shouldStop, let file = await backlog.pendingFiles().first(where: { $0.hasSuffix(".partial") }) {
             if await archiver.failedFile() == file,
-                await binaries.inspectArchivedFile(
+                await binaries.isArchived(
                     file, using: restoreCommand, in: files.dataDirectory, as: .archivedSegment,
-                    by: time.now + Self.restoreTimeout, FileReading.exists) == true,
+                    by: time.now + Self.restoreTimeout) == true,
                 await backlog.markDone(file)
             {
                 logger.info("not archiving \(file), because the archive has that file from an earlier promotion")
@@ -224,19 +224,9 @@ struct TimelineHistoryArchiver: Sendable {
     /// false is not proof, because `restore_command` also fails for many reasons other than a missing file.
     private func isInArchive(_ timeline: Timeline) async -> Bool? {
         guard let restoreCommand else { return nil }
-        let copy = files.walDirectory.appending(AgentFile.archivedHistory.name)
-        let line = ArchiveCommand.expand(
-            restoreCommand, path: AgentFile.archivedHistory.rawValue, file: fileName(timeline))
-        let result = try? await binaries.runArchiveCommand(
-            line, in: files.dataDirectory,
+        return await binaries.isArchived(
+            fileName(timeline), using: restoreCommand, in: files.dataDirectory, as: .archivedHistory,
             by: time.now + Self.restoreTimeout)
-        let isThere = await offPool { () -> Bool in
-            defer { try? FileTree.remove(copy) }
-            return FileReading.exists(copy)
-        }
-        // As in PostgreSQL, an exit code of 126 or higher or a signal means that the command itself failed.
-        guard let result, case .exited(let code) = result.termination, code <= 125 else { return nil }
-        return code == 0 && isThere
     }
 }
 

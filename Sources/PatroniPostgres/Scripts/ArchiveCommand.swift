@@ -2,6 +2,7 @@
 
 import PatroniConfiguration
 import PatroniPlatform
+import PatroniPorts
 import PatroniSupport
 import SystemPackage
 
@@ -36,6 +37,9 @@ package enum ArchiveCommand {
         expand(template, path: "pg_wal/\(file)", file: file)
     }
 
+    /// Returns false for a command that uses neither the path nor the name of the file, such as `/bin/true`.
+    static func canStoreFiles(_ command: String) -> Bool { ["%p", "%f"].contains(where: command.contains) }
+
     /// pgBackRest stores a file atomically. Many other commands would refuse to replace their own partial file.
     static func isUnsafeToInterrupt(_ command: String, under archiver: Int32) async -> Bool {
         command.contains("pgbackrest ") ? false : await offPool { hasBegunCopy(under: archiver) }
@@ -67,18 +71,38 @@ extension PostgresBinaries {
         try await run("/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "sh", dataDirectory.string, line], by: deadline)
     }
 
-    /// Fetches `name` from the archive into `copy`, and returns what `inspect` finds in it, or nil if the fetch has failed.
-    /// `inspect` is allowed to block. The copy is removed afterwards.
+    /// Fetches `name` from the archive into `copy`, and returns what `inspect` finds in it, or nil if the archive lacks the
+    /// file. `inspect` is allowed to block. The copy is removed afterwards.
+    ///
+    /// - Throws: If `restoreCommand` times out, or ends in a way that PostgreSQL treats as fatal. Any other failure is
+    ///   indistinguishable from a missing file.
     func inspectArchivedFile<Value: Sendable>(
         _ name: String, using restoreCommand: String, in dataDirectory: FilePath, as copy: AgentFile,
         by deadline: Moment,
         _ inspect: @escaping @Sendable (FilePath) -> Value?
-    ) async -> Value? {
+    ) async throws(JobFailure) -> Value? {
         let line = ArchiveCommand.expand(restoreCommand, path: copy.rawValue, file: name)
-        let isFetched = (try? await runArchiveCommand(line, in: dataDirectory, by: deadline))?.isSuccess == true
-        return await offPool {
+        let result = try? await runArchiveCommand(line, in: dataDirectory, by: deadline)
+        let value = await offPool { () -> Value? in
             defer { try? FileTree.remove(copy.path(in: dataDirectory)) }
-            return isFetched ? inspect(copy.path(in: dataDirectory)) : nil
+            return result?.isSuccess == true ? inspect(copy.path(in: dataDirectory)) : nil
         }
+        guard case .exited(...125)? = result?.termination else {
+            throw JobFailure(
+                "could not fetch \(name) from the archive: \(result?.errorSummary ?? "restore_command has not finished")"
+            )
+        }
+        return value
+    }
+
+    /// Returns whether the archive has the file, or nil if ``inspectArchivedFile(_:using:in:as:by:_:)`` has failed.
+    func isArchived(
+        _ name: String, using restoreCommand: String, in dataDirectory: FilePath, as copy: AgentFile,
+        by deadline: Moment
+    ) async -> Bool? {
+        do {
+            return try await inspectArchivedFile(
+                name, using: restoreCommand, in: dataDirectory, as: copy, by: deadline, FileReading.exists) == true
+        } catch { return nil }
     }
 }

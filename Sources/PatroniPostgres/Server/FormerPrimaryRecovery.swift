@@ -193,7 +193,7 @@ final class FormerPrimaryRecovery {
         var newest: (timeline: Timeline, history: TimelineHistory)?
         while true {
             let timeline = (newest?.timeline ?? own).next
-            let text = await base.instance.binaries.inspectArchivedFile(
+            let text = try? await base.instance.binaries.inspectArchivedFile(
                 HistoryFile.path(of: timeline, in: data).fileName, using: command, in: data, as: .archivedHistory,
                 by: base.time.now + .seconds(60)
             ) { try? FileReading.text($0) }
