@@ -219,10 +219,9 @@ final class Promoter {
         }
         let outcome = await syncReplication.writeSyncKey(state, ifVersion: version)
         // A conflict counts as success if `/sync` already names this member as the leader. In that case an earlier
-        // write by this member succeeded, but its response was lost. The fallback of a sealed takeover has too few voters.
+        // write by this member succeeded, but its response was lost.
         let isOwnWrite =
             outcome == .conflict && cluster.current?.sync.leader == me && cluster.current?.sync.version != version
-            && cluster.current?.sync.fallback == state.fallback
         if outcome.isWritten || isOwnWrite { leaseKeeper.record(.syncKeyNamesThisLeader) }
         return .syncWritten(outcome, isOurs: isOwnWrite)
     }
