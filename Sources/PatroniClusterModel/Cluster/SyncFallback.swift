@@ -58,10 +58,4 @@ extension SyncState {
         (state.quorum, state.standbys) = (fallback.quorum, fallback.standbys + [fallback.formerLeader])
         return state
     }
-
-    package var withoutFallback: SyncState {
-        var state = self
-        state.fallback = nil
-        return state
-    }
 }

@@ -329,7 +329,9 @@ final class SyncReplicationManager {
             // In maintenance mode, a primary without a lease leaves an empty `/sync` unchanged. Its name in the key could prevent
             // the promotion of other members.
             if current.isEmpty, !lease.isValid { return current }
-            let state = current.isEmpty ? SyncState(leader: me, standbys: []) : current.unversioned.withoutFallback
+            var state = current.isEmpty ? SyncState(leader: me, standbys: []) : current.unversioned
+            // A ``SyncFallback`` remains valid if no member can confirm a commit.
+            if state.leader != me || !requiredStandbyNames(for: state).isPlaceholder { state.fallback = nil }
             switch await writeSyncKey(state, ifVersion: current.version) {
             case .written: return state
             case .conflict:
