@@ -156,10 +156,11 @@ extension IntegrationTests {
                 try await old.sql("CREATE TABLE rows (id bigint PRIMARY KEY)")
                 let standbys = try await cluster.replicas()
                 for standby in standbys { try await standby.stop() }
-                try await eventually("commits wait for the placeholder") {
-                    try await Self.names(old) == "ANY 1 (__patroni_strict_sync_replica_placeholder__)" ? true : nil
+                let last = try #require(standbys.last).name
+                try await steadily("commits wait for the last standby", for: .seconds(3)) {
+                    try await Self.names(old) == "ANY 1 (\(last))"
                 }
-                #expect(try await Self.sync(cluster).standbys == [])
+                #expect(try await Self.sync(cluster).standbys.map(\.text) == [last])
                 await #expect(throws: CommandFailed.self, "a commit that nobody else has was acknowledged") {
                     try await TestMember.sql(
                         "SET statement_timeout = '2s'; INSERT INTO rows VALUES (1)",

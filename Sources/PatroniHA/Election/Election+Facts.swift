@@ -58,6 +58,9 @@ extension Election {
             hasRemoteUpstream || state.configuredUpstream == .remote
             || observation.lastClusterWithLeader?.leaderMember?.role == .standbyLeader
         waitsForRecovery = waitsForRecovery && cluster.isLeaderLockFree
+        waitsForLastLeader =
+            settings.isSynchronousModeStrict && observation.lastClusterWithLeader == nil
+            && situation.hasLeaderLockBeenFree(forLessThan: settings.ttl)
         let yielded = observation.now - (state.yieldingSince ?? observation.now)
         (waitsForPreferences, waitsForAsynchronousWAL) = (yielded < settings.preferenceTimeout, yielded < settings.ttl)
         writeDeadline = WriteDeadline(primaryAmong: peers)

@@ -37,6 +37,9 @@ package struct Election: Sendable {
     var writeDeadline: WriteDeadline?
     /// Whether the leader lock has been free for less than `primary_start_timeout`.
     var waitsForRecovery = false
+    /// Whether the cluster is in strict mode, and this member's agent has started without a leader less than `ttl` ago. The
+    /// leader in `/sync` has probably written more WAL, such as a shutdown checkpoint, and might be starting too.
+    var waitsForLastLeader = false
     /// Whether this member still yields for preferences. See ``ClusterSettings/preferenceTimeout``.
     var waitsForPreferences = true
     /// Whether this member still yields for WAL that contains no synchronous commit. It does so for `ttl`.
@@ -160,10 +163,10 @@ package struct Election: Sendable {
     /// candidate could not commit before a missing member has returned and has been rewound.
     func pendingRecovery(before candidate: Candidate) -> Reason? {
         guard waitsForRecovery, !isRequested(candidate) else { return nil }
-        if let member = required.memberStranded(by: candidate),
-            !replicas.contains(where: { $0.name != candidate.name && ($0.canBeSynchronous || $0.name.matches(member)) })
+        if let leader = sync?.leader, waitsForLastLeader || required.abandonsRecordedTimeline(candidate),
+            isOnlyStandby(leader, of: candidate)
         {
-            return .awaitingPromotedMember(member)
+            return .awaitingOnlyStandby(leader)
         }
         let isAnyCopyNeeded = sync != nil && validSyncKey == nil
         // Patroni never elects a replica that has no snapshot, so its former primary always wins, with all commits.
@@ -171,6 +174,16 @@ package struct Election: Sendable {
         return candidates.first {
             $0.isStarting && ($0.isReturningLeader || isAnyCopyNeeded || isPrimaryNeeded && $0.wasPromotablePrimary)
         }.map { .formerLeaderIsRecovering($0.name) }
+    }
+
+    /// Whether only `member` could confirm the candidate's commits, and is either missing or about to win. A wait for it
+    /// delays no commit.
+    private func isOnlyStandby(_ member: MemberName, of candidate: Candidate) -> Bool {
+        !member.matches(candidate.name)
+            && replicas.allSatisfy { other in
+                other.name.matches(member)
+                    ? ranking.first?.name == other.name : other.name == candidate.name || !other.canBeSynchronous
+            }
     }
 
     // MARK: Rank

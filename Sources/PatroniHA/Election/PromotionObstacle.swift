@@ -204,11 +204,11 @@ extension Reason {
                 is waiting for up to primary_start_timeout for the crash recovery of \(leader), which might have more \
                 commits ("patronictl failover" ends the wait)
                 """)
-        case .awaitingPromotedMember(let member):
+        case .awaitingOnlyStandby(let member):
             .other(
                 """
-                is waiting for up to primary_start_timeout for \(member), which is on a later timeline and would need a \
-                rewind or a reinit before it can confirm commits ("patronictl failover" ends the wait)
+                is waiting a limited time for \(member), which might otherwise need a rewind or a reinit before it can \
+                confirm commits ("patronictl failover" ends the wait)
                 """)
         case .peerIsInPreferredSite(_, let site): .outsidePreferredSite(site)
         case .primaryStillAlive(let peer), .formerLeaderRunsWithoutAgent(let peer): .otherMemberStillPrimary(peer)

@@ -64,9 +64,9 @@ struct RequiredPosition: Sendable, Hashable {
         usesFallback && sync.fallback?.formerLeader.matches(candidate.name) == true && !candidate.isUnconfirmedClone
     }
 
-    /// Returns the member whose recorded timeline the candidate's promotion would abandon.
-    func memberStranded(by candidate: Candidate) -> MemberName? {
-        isFormerLeaderInFallback(candidate) && timeline(of: candidate) < recordedTimeline ? sync.leader : nil
+    /// Whether the candidate's promotion would abandon the timeline of the leader in `/sync`.
+    func abandonsRecordedTimeline(_ candidate: Candidate) -> Bool {
+        isFormerLeaderInFallback(candidate) && timeline(of: candidate) < recordedTimeline
     }
 
     /// Returns a reason if a restore or a major upgrade has replaced the candidate's data.

@@ -75,10 +75,10 @@ extension Reason {
             not promoting because \(leader) is in crash recovery and might have more commits (waiting for \
             up to primary_start_timeout; "patronictl failover" ends the wait)
             """
-        case .awaitingPromotedMember(let member):
+        case .awaitingOnlyStandby(let member):
             """
-            not promoting because \(member), the only member that can confirm commits, would need a rewind or a reinit \
-            (waiting for up to primary_start_timeout; "patronictl failover" ends the wait)
+            not promoting yet, because \(member), the only member that can confirm commits, might then need a rewind or a \
+            reinit ("patronictl failover" ends the wait)
             """
         case .examiningStoppedPrimary: "checking for unlogged tables and later WAL before PostgreSQL starts"
         case .unfinishedRebuild:

@@ -51,7 +51,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case formerLeaderRunsWithoutAgent(MemberName)
     case confirmingFormerLeaderIsDown(MemberName)
     case formerLeaderIsRecovering(MemberName)
-    case awaitingPromotedMember(MemberName)
+    case awaitingOnlyStandby(MemberName)
     case examiningStoppedPrimary
     case formerLeaderHasReturned(MemberName)
     /// An obstacle that a member does not report about itself, such as being unreachable.
@@ -242,7 +242,7 @@ package enum Reason: Sendable, Hashable, Codable {
             "notHealthiestWhilePaused", backingOffAfterFailedPromotion =
             "backingOff", healthiestInLeaderRace = "healthiest", lostRace, formerLeaderRunsWithoutAgent, planUnreadable
         case peerHasLessToReplay, formerLeaderIsRecovering, registeringNewDatabase, confirmingFormerLeaderIsDown
-        case resettingKeysOfFormerRole, couldNotCommitAfterTakeover, awaitingPromotedMember, examiningStoppedPrimary
+        case resettingKeysOfFormerRole, couldNotCommitAfterTakeover, awaitingOnlyStandby, examiningStoppedPrimary
         case lockAcquisitionOutcomeUnknown = "raceUndecided", yieldingToCandidate = "yieldingTo", notSynchronous,
             raceBackoff, notInFailsafeMap, mayHaveFailsafePromise =
             "mayHavePromised", boundByFailsafePromise = "promisedToWait"

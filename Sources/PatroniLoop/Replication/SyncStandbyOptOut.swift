@@ -43,7 +43,7 @@ final class SyncStandbyOptOut {
     func request(publishMember: (_ deadline: Moment) async -> WriteOutcome) async {
         guard settings.managesSynchronousStandbys, !(settings.isPaused && requests.isShuttingDown),
             config.local.tags.canBeSynchronous, postgres.status.running != nil,
-            isSynchronousStandby(in: cluster.current)
+            isSynchronousStandby(in: cluster.current), await !isLastStandbyInStrictMode()
         else { return }
         isRequested = true
         let deadline = now + settings.loopWait * 2
@@ -67,6 +67,19 @@ final class SyncStandbyOptOut {
 
     /// Makes this member eligible as a synchronous standby again.
     func withdraw() { isRequested = false }
+
+    /// Commits block without such a standby anyway, and it can be promoted later only if it stays in `/sync` (V5-041).
+    private func isLastStandbyInStrictMode() async -> Bool {
+        guard settings.isSynchronousModeStrict, !settings.usesWildcardInStrictMode,
+            // The cached state can predate the shutdown of another standby.
+            let state = (try? await dcs.readCluster(by: now + settings.retryTimeout)) ?? cluster.current
+        else { return false }
+        let policy = CrossSitePolicy(settings.crossSiteMode, primarySite: state.leaderMember?.site)
+        return !state.members.contains {
+            $0.name != me && $0.name != state.leaderName && $0.tags.canBeSynchronous && policy.allows($0.site)
+                && $0.replicationState == "streaming"
+        }
+    }
 
     private func isSynchronousStandby(in state: Cluster?) -> Bool {
         state?.sync.commitsWait(for: me, onLeader: state?.leader?.name) == true

@@ -289,8 +289,9 @@ extension IntegrationTests {
                     SET synchronous_commit = local; ALTER ROLE replicator NOLOGIN;
                     """)
                 try await pair.primary.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_replication")
-                // A standby leaves /sync only if it has stopped cleanly.
+                // The last standby leaves /sync only if its data has been replaced.
                 try await pair.replica.stop()
+                try await Shell.check("touch \(pair.replica.dataDirectory)/patroni.cloned")
                 try pair.replica.start()
                 try await eventually("the standby runs") { try await pair.replica.status(of: "/replica") == 200 }
                 try await eventually("the placeholder", within: .seconds(40)) {

@@ -105,12 +105,29 @@ import Testing
         }
         #expect(outcome() == .winner("alpha"))
         cluster.history = TimelineHistory(rows: [.init(timeline: Timeline(1), switchpoint: LSN(50), reason: "")])
-        #expect(outcome() == .wait(.awaitingPromotedMember("beta")))
+        #expect(outcome() == .wait(.awaitingOnlyStandby("beta")))
         #expect(outcome(with: .standby("beta", at: 60, timeline: 2)) == .winner("beta"))
         #expect(outcome(with: replica("gamma", at: 50)) == .winner("alpha"))
         cluster.members = [Member.replica("gamma").tagged("nosync")]
-        #expect(outcome(with: replica("gamma", at: 50)) == .wait(.awaitingPromotedMember("beta")))
+        #expect(outcome(with: replica("gamma", at: 50)) == .wait(.awaitingOnlyStandby("beta")))
         #expect(outcome(after: settings.primaryStartTimeout) == .winner("alpha"))
+    }
+
+    @Test func `the standby of a strict pair that has started without a leader waits for the last one`() {
+        var (cluster, settings) = (Cluster(), ClusterSettings())
+        (settings.synchronousMode, cluster.sync) = (.on, SyncState(leader: "alpha", standbys: ["beta"]))
+        func reason(with others: PeerStatus..., waits: Bool = true) -> Reason? {
+            var election = Election(
+                cluster, settings, statuses: [replica("beta", at: 50)] + others, request: nil, elapsed: .seconds(1))
+            election.waitsForLastLeader = waits
+            return election.reason(against: election.own)
+        }
+        #expect(reason() == .awaitingOnlyStandby("alpha"))
+        #expect(reason(with: replica("alpha", at: 60)) == .awaitingOnlyStandby("alpha"))
+        #expect(reason(waits: false) == nil)
+        #expect(reason(with: replica("gamma", at: 50)) == nil)
+        cluster.members = [Member.replica("alpha").tagged("nofailover")]
+        #expect(reason(with: replica("alpha", at: 60)) == nil)
     }
 
     @Test func `a leader that succeeds itself keeps a standby that has every commit`() {
