@@ -46,7 +46,7 @@ enum {
     PID_BITS = 22,
     // The maximum number of SIGKILL rounds, which are 10 ms apart.
     KILL_ROUNDS = 100,
-    // The interval at which the fencer checks a suspension that has outlasted the deadline.
+    // The interval at which the fencer checks that the postmaster is still suspended after the deadline.
     SUSPENSION_CHECK_MILLISECONDS = 10,
 };
 
@@ -81,8 +81,8 @@ struct cfencer_page {
     char stat[8], command[8], session_title[16];
     // The kernel's page size, which is up to 64 kB on arm64.
     uint64_t memory_page_bytes;
-    // The end of the wait for a suspension that the agent has begun, or 0.
-    int64_t suspending_until;
+    // How long PostgreSQL is only suspended after the deadline, in nanoseconds.
+    int64_t kill_delay;
     // Whether the fencer has suspended PostgreSQL since the agent last reset this field.
     int32_t has_suspended;
     char local_client[8], wal_sender[16], wal_writer[16], background_writer[24];
@@ -487,41 +487,44 @@ FENCER int is_past_last_commit(int kinds) {
         && !((kinds & HAS_WAL_WRITER) && (kinds & HAS_BACKGROUND_WRITER));
 }
 
+FENCER int is_agent_alive(struct cfencer_page *page) { return raw_syscall(SYS_getppid, 0, 0, 0, 0, 0) == page->agent; }
+
 // Takes the mildest step that ends all commits. A server that can no longer commit completes its shutdown. A running
 // primary stays suspended if `may_suspend` is set and the agent is there to resume it. Any other server is killed.
+// Returns whether the server is suspended.
 //
 // The processes are stopped first. Otherwise the postmaster would restart killed children, and a surviving backend could
 // finish a commit. The postmaster is killed last, because its children are identified by its PID.
-FENCER void fence(struct cfencer_page *page, int may_suspend) {
+FENCER int fence(struct cfencer_page *page, int may_suspend) {
     long proc_fd = raw_syscall(SYS_openat, AT_FDCWD, (long)page->proc, O_RDONLY | O_DIRECTORY, 0, 0);
-    if (proc_fd < 0) return;
+    if (proc_fd < 0) return 0;
     long postmaster = registered_postmaster(page, proc_fd);
     if (!postmaster) postmaster = unregistered_postmaster(page, proc_fd);
     if (postmaster) {
         raw_syscall(SYS_kill, postmaster, SIGSTOP, 0, 0, 0);
         signal_children(page, proc_fd, postmaster, SIGSTOP);
         int kinds = kinds_of_children(page, proc_fd, postmaster);
-        int is_spared = is_past_last_commit(kinds);
-        if (is_spared) {
+        int is_stopping = is_past_last_commit(kinds);
+        int is_suspended = !is_stopping && may_suspend && (kinds & HAS_WAL_WRITER) && is_agent_alive(page);
+        if (is_stopping) {
             raw_syscall(SYS_kill, postmaster, SIGINT, 0, 0, 0);
             signal_children(page, proc_fd, postmaster, SIGCONT);
             raw_syscall(SYS_kill, postmaster, SIGCONT, 0, 0, 0);
-        } else if (may_suspend && (kinds & HAS_WAL_WRITER) && raw_syscall(SYS_getppid, 0, 0, 0, 0, 0) == page->agent) {
+        } else if (is_suspended) {
             // The first scan misses a child that the postmaster was creating.
             signal_children(page, proc_fd, postmaster, SIGSTOP);
             __atomic_store_n(&page->has_suspended, 1, __ATOMIC_SEQ_CST);
-            is_spared = 1;
         }
-        if (is_spared) {
+        if (is_stopping || is_suspended) {
             raw_syscall(SYS_close, proc_fd, 0, 0, 0, 0);
-            return;
+            return is_suspended;
         }
     }
     int killed = signal_all(page, proc_fd, SIGSTOP, postmaster, 0);
     if (postmaster) kill_all(page, proc_fd, postmaster, postmaster);
     kill_all(page, proc_fd, postmaster, 0);
     raw_syscall(SYS_close, proc_fd, 0, 0, 0, 0);
-    if (killed == 0) return;
+    if (killed == 0) return 0;
     page->killed = killed;
     __atomic_store_n(&page->fenced_at, now(), __ATOMIC_RELEASE);
     struct pollfd error;
@@ -529,34 +532,23 @@ FENCER void fence(struct cfencer_page *page, int may_suspend) {
     error.events = POLLOUT;
     struct timespec no_wait;
     no_wait.tv_sec = no_wait.tv_nsec = 0;
-    if (raw_syscall(SYS_ppoll, (long)&error, 1, (long)&no_wait, 0, 0) != 1) return;
+    if (raw_syscall(SYS_ppoll, (long)&error, 1, (long)&no_wait, 0, 0) != 1) return 0;
     int length = 0;
     while (page->line[length]) length++;
     raw_syscall(SYS_write, 2, (long)page->line, length, 0, 0);
+    return 0;
 }
 
-// Completes the suspension that the agent has begun. Returns false if there is none, so that PostgreSQL must be killed.
-// `completed` identifies the last suspension whose children were stopped.
-FENCER int complete_suspension(struct cfencer_page *page, int64_t *completed) {
-    int64_t until = __atomic_load_n(&page->suspending_until, __ATOMIC_SEQ_CST);
-    if (until <= now()) return 0;
-    // Only the agent blocks file writes. Without that, a backend could commit after a SIGCONT.
-    if (raw_syscall(SYS_getppid, 0, 0, 0, 0, 0) != page->agent) return 0;
+FENCER int is_postmaster_suspended(struct cfencer_page *page) {
     long proc_fd = raw_syscall(SYS_openat, AT_FDCWD, (long)page->proc, O_RDONLY | O_DIRECTORY, 0, 0);
     if (proc_fd < 0) return 0;
     long postmaster = registered_postmaster(page, proc_fd);
     char digits[16];
     format_pid(postmaster, digits);
     struct process process;
-    // A running postmaster could create a child that the scan misses.
     int is_stopped = postmaster && find_process(page, proc_fd, digits, &process) && process.is_stopped;
-    if (is_stopped && *completed != until) {
-        signal_children(page, proc_fd, postmaster, SIGSTOP);
-        *completed = until;
-    }
     raw_syscall(SYS_close, proc_fd, 0, 0, 0, 0);
-    // If the agent has resumed PostgreSQL during the scan, some children would otherwise remain stopped.
-    return is_stopped && __atomic_load_n(&page->suspending_until, __ATOMIC_SEQ_CST) == until;
+    return is_stopped;
 }
 
 // Records in the shared page whether the fencer can find and signal the registered postmaster.
@@ -576,7 +568,9 @@ struct timer {
 
 FENCER void enforce_deadlines(struct cfencer_page *page) {
     uint64_t signals = (uint64_t)1 << (WAKE - 1);
-    int64_t handled_deadline = CFENCER_NEVER, handled_suspension = CFENCER_NEVER, completed_suspension = 0;
+    int64_t handled_deadline = CFENCER_NEVER, handled_suspension = CFENCER_NEVER;
+    // The last deadline that has passed, and when the fencer noticed that. The host might have been frozen in between.
+    int64_t passed_deadline = CFENCER_NEVER, noticed_at = 0;
     char signal_info[128];
     struct timer timer;
     struct pollfd events[2];
@@ -588,8 +582,13 @@ FENCER void enforce_deadlines(struct cfencer_page *page) {
         verify_postmaster(page);
         int64_t deadline = __atomic_load_n(&page->deadline, __ATOMIC_ACQUIRE), time = now();
         if (deadline <= time && deadline != handled_deadline) {
-            if (!complete_suspension(page, &completed_suspension)) {
-                fence(page, 0);
+            int is_new = deadline != passed_deadline;
+            if (is_new) noticed_at = time;
+            passed_deadline = deadline;
+            int may_suspend = time - noticed_at < __atomic_load_n(&page->kill_delay, __ATOMIC_ACQUIRE);
+            // Any program of the same user can resume PostgreSQL.
+            int stays_suspended = !is_new && may_suspend && is_agent_alive(page) && is_postmaster_suspended(page);
+            if (!stays_suspended && !fence(page, may_suspend)) {
                 handled_deadline = deadline;
                 continue;
             }
@@ -607,7 +606,7 @@ FENCER void enforce_deadlines(struct cfencer_page *page) {
         if (deadline == handled_deadline) deadline = CFENCER_NEVER;
         // The fencer exits when the agent is dead and no deadline is set. It waits first if a fencing has not been
         // acknowledged.
-        if (deadline == CFENCER_NEVER && raw_syscall(SYS_getppid, 0, 0, 0, 0, 0) != page->agent) {
+        if (deadline == CFENCER_NEVER && !is_agent_alive(page)) {
             int64_t end = page->fenced_at + (int64_t)REPORT_RETENTION_SECONDS * 1000000000;
             if (!page->killed || end <= time) return;
             deadline = end;
@@ -783,8 +782,8 @@ void cfencer_set_suspend_at(struct cfencer_page *page, int64_t moment) {
 
 int64_t cfencer_suspend_at(const struct cfencer_page *page) { return __atomic_load_n(&page->suspend_at, __ATOMIC_ACQUIRE); }
 
-void cfencer_set_suspending_until(struct cfencer_page *page, int64_t moment) {
-    __atomic_store_n(&page->suspending_until, moment, __ATOMIC_SEQ_CST);
+void cfencer_set_kill_delay(struct cfencer_page *page, int64_t nanoseconds) {
+    __atomic_store_n(&page->kill_delay, nanoseconds, __ATOMIC_RELEASE);
 }
 
 int cfencer_take_suspension(struct cfencer_page *page) {

@@ -1,5 +1,4 @@
-// The fencer is a small process that kills PostgreSQL when the leader lock expires, even if the agent is unable to do
-// so.
+// The fencer is a small process that suspends or kills PostgreSQL when the lease expires, even if the agent cannot.
 
 import CFencer
 import Glibc
@@ -61,7 +60,7 @@ package final class Fencer: Sendable {
         Task { await process.waitForExit() }
     }
 
-    /// Sets the time at which the fencer kills PostgreSQL. Nil removes the deadline.
+    /// Sets the time at which the fencer suspends or kills PostgreSQL. Nil removes the deadline.
     package func setDeadline(_ deadline: Moment?) {
         let before = sharedMemory.deadline
         sharedMemory.setDeadline(deadline)
@@ -91,9 +90,8 @@ package final class Fencer: Sendable {
         cfencer_is_past_last_commit(postmaster.pid) == 1
     }
 
-    /// Announces that the agent is suspending PostgreSQL. If the deadline passes while the postmaster is stopped, the
-    /// fencer suspends its children, and does not kill them before `moment`. Pass nil before PostgreSQL is resumed.
-    package func setSuspending(until moment: Moment?) { sharedMemory.setSuspending(until: moment) }
+    /// Sets how long a running primary is only suspended after the deadline. It is killed at once if this process exits.
+    package func setKillDelay(_ delay: Duration) { sharedMemory.setKillDelay(delay) }
 
     /// Sets the postmaster that the fencer kills at the deadline, together with all of its children. Until a postmaster
     /// is set, the fencer instead kills processes named `postgres` whose working directory is the data directory.
@@ -207,7 +205,7 @@ final class FencerSharedMemory: Sendable {
 
     func takeSuspension() -> Bool { cfencer_take_suspension(page) == 1 }
 
-    func setSuspending(until moment: Moment?) { cfencer_set_suspending_until(page, moment?.nanoseconds ?? 0) }
+    func setKillDelay(_ delay: Duration) { cfencer_set_kill_delay(page, (Moment(nanoseconds: 0) + delay).nanoseconds) }
 
     var lastKill: Fencer.KillRecord? {
         var processes: Int32 = 0

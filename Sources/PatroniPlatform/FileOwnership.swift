@@ -50,3 +50,10 @@ extension SystemInfo {
     /// Returns whether this process can write to the path. Returns false if the path does not exist.
     package static func isWritable(_ path: FilePath) -> Bool { access(path.string, W_OK) == 0 }
 }
+
+extension FileSystemSpace {
+    /// Whether not even one page of a table fits.
+    package var isFull: Bool { availableBytes < 8192 }
+    /// Whether a twentieth of the volume or 10 GB is free.
+    package var hasRoomToGrow: Bool { availableBytes >= min(totalBytes / 20, 10 << 30) }
+}

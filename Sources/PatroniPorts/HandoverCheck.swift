@@ -30,14 +30,15 @@ package struct HandoverCheck: Sendable {
             unresponsiveLeader = leader.name
             return
         }
-        guard current.hasServices else { return }
         let eligibility = PromotionEligibility(cluster, settings)
         let members = cluster.members.filter {
             $0.name != leader.name && request.acceptsSite(of: $0)
                 && eligibility.promotionObstacle(for: $0.name, tags: $0.tags, requestedCandidate: request.candidate)
                     == nil
         }
-        let responses = await members.queryAll { HandoverCapabilities(why: await fetchWhy($0)) }
+        let responses = await (current.hasServices ? members : []).queryAll {
+            HandoverCapabilities(why: await fetchWhy($0))
+        }
         candidates = members.map {
             ($0, current.losses(handingOverTo: responses[$0.name] ?? HandoverCapabilities(why: nil)))
         }

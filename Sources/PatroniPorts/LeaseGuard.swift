@@ -16,7 +16,10 @@ package protocol LeaseGuard: Sendable {
     /// Sets the time at which the agent plans to suspend PostgreSQL. The agent can postpone it with another call. If
     /// the host is frozen past that time, PostgreSQL must not accept writes when the host resumes.
     func setSuspensionDeadline(_ moment: Moment?)
-    /// Returns true once after the fencer has suspended PostgreSQL for that reason. Only the agent resumes it.
+    /// Sets how long a running primary is only suspended after the time set by ``allowWrites(until:)``. It is killed after
+    /// that delay, or when this agent process dies.
+    func setKillDelay(_ delay: Duration)
+    /// Returns true once after the fencer has suspended PostgreSQL. Only the agent resumes it.
     func takeSuspension() -> Bool
     /// Whether a separate process terminates PostgreSQL at the deadline set by ``allowWrites(until:)``.
     var hasFencer: Bool { get }
@@ -60,6 +63,7 @@ package struct NoLeaseGuard: LeaseGuard {
     package func takeFencingEvent() -> FencingEvent? { nil }
     package func setWatchdogDeadline(_ end: Moment?) {}
     package func setSuspensionDeadline(_ moment: Moment?) {}
+    package func setKillDelay(_ delay: Duration) {}
     package func takeSuspension() -> Bool { false }
     package var hasFencer: Bool { false }
     package var fencerDeadline: Moment? { nil }

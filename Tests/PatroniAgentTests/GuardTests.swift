@@ -16,6 +16,7 @@ final class HeardGuard: LeaseGuard {
     let hasFencer: Bool
     private let last = Mutex<Moment?>(nil)
 
+    func setKillDelay(_ delay: Duration) {}
     func takeSuspension() -> Bool { false }
 
     init(promotionObstacle: String? = nil, hasFencer: Bool = false) {

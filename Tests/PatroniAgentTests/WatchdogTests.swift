@@ -42,6 +42,7 @@ private struct Leashed: LeaseGuard {
     func setWatchdogDeadline(_ end: Moment?) { dog.setLeaseExpiry(end) }
     func takeFencingEvent() -> FencingEvent? { nil }
     func setSuspensionDeadline(_ moment: Moment?) {}
+    func setKillDelay(_ delay: Duration) {}
     func takeSuspension() -> Bool { false }
     var hasFencer: Bool { false }
     var fencerDeadline: Moment? { nil }

@@ -61,14 +61,14 @@ import Testing
     }
 
     @Test(arguments: [
-        ("{}", nil, 2), ("{synchronous_mode: on}", TakeoverList.DCSKey.sync, 2),
+        ("{}", nil, 5), ("{synchronous_mode: on}", TakeoverList.DCSKey.sync, 5),
         ("{sealed_failover: Always}", .successors, 5),
-        ("{sealed_failover: always, synchronous_mode: quorum}", .sync, 2),
+        ("{sealed_failover: always, synchronous_mode: quorum}", .sync, 5),
         ("{sealed_failover: always, sealed_failover_silence: 8s}", .successors, 8),
         ("{sealed_failover: always, sealed_failover_silence: 0}", .successors, 2),
         ("{sealed_failover: always, sealed_failover_silence: soon}", .successors, 5),
-        ("{sealed_failover: allways}", nil, 2), ("{sealed_failover: 'no', synchronous_mode: on}", nil, 2),
-        ("{sealed_failover: always, standby_cluster: {host: far}}", nil, 2),
+        ("{sealed_failover: allways}", nil, 5), ("{sealed_failover: 'no', synchronous_mode: on}", nil, 5),
+        ("{sealed_failover: always, standby_cluster: {host: far}}", nil, 5),
     ])
     func `sealed failover has three values, and a silence`(text: String, key: TakeoverList.DCSKey?, seconds: Int) throws
     {

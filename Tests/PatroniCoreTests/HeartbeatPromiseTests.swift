@@ -38,6 +38,23 @@ import Testing
         #expect(allowance.requiredStep(at: after(530), me: "alpha") == .allowWrites)
     }
 
+    @Test func `a standby that was paused counts the silence again`() {
+        var detector = LeaderFailureDetector()
+        func observe(from first: Int, through last: Int) {
+            for time in stride(from: first, through: last, by: 500) {
+                detector.recordObserverRunning(at: after(time))
+                detector.recordProbe(isServerAlive: false, at: after(time))
+            }
+        }
+        detector.recordHeartbeat(from: "alpha", takeoverListVersion: KeyVersion(5), at: .start, ClusterSettings())
+        observe(from: 0, through: 2000)
+        #expect(detector.unreachableLeader(at: after(9000)) == nil)
+        observe(from: 9000, through: 13500)
+        #expect(detector.unreachableLeader(at: after(13500)) == nil)
+        observe(from: 14000, through: 14000)
+        #expect(detector.unreachableLeader(at: after(14000)) == "alpha")
+    }
+
     @Test func `a fresh quorum outweighs a member that keeps refusing`() {
         var allowance = exposed()
         allowance.recordNoTakeoverPromise(by: "gamma", for: .seconds(2), heartbeatSentAt: after(500))

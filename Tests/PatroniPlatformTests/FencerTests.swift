@@ -184,39 +184,43 @@ import Testing
         #expect(await process.waitForExit(by: time.now + .seconds(30)))
     }
 
-    enum SuspensionEnd: CaseIterable { case deadlinePostponed, timedOut, withdrawn, postmasterResumed, agentExited }
+    enum SuspensionEnd: CaseIterable { case deadlinePostponed, timedOut, agentExited }
 
     @Test(arguments: SuspensionEnd.allCases)
-    func `a suspension that is incomplete at the deadline is completed`(end: SuspensionEnd) async throws {
+    func `a running primary is suspended at the deadline, and killed only without its agent`(end: SuspensionEnd)
+        async throws
+    {
         let directory = try TemporaryDirectory()
-        let (postmaster, children) = try await disguisedServer()
+        let (postmaster, children) = try await server(titles: ["walwriter", "background writer"])
         let processes = children + [postmaster]
         defer { for process in processes { _ = try? process.send(SIGKILL) } }
         let (fencer, _) = try Fencer.start(guarding: try #require(FileReading.realPath(FilePath(directory.path))))
         defer { fencer.terminate() }
         fencer.setPostmaster(postmaster)
-        fencer.setSuspending(until: time.now + .seconds(1000))
-        _ = try postmaster.send(SIGSTOP)
-        try await eventually("the postmaster has stopped") { ProcessTable.entry(postmaster.pid)?.isSuspended == true }
+        fencer.setKillDelay(.seconds(1000))
 
-        fencer.setDeadline(time.now)
-        try await eventually("the children have stopped") {
-            children.allSatisfy { ProcessTable.entry($0.pid)?.isSuspended == true }
+        // The host was frozen for longer than the delay.
+        fencer.setDeadline(time.now - .seconds(2000))
+        for _ in 0..<2 {
+            try await eventually("the suspension") { fencer.takeSuspension() }
+            try await eventually("all processes have stopped") {
+                processes.allSatisfy { ProcessTable.entry($0.pid)?.isSuspended == true }
+            }
+            #expect(await !postmaster.waitForExit(by: time.now + .milliseconds(300)))
+            for process in processes { _ = try process.send(SIGCONT) }
         }
-        #expect(await !postmaster.waitForExit(by: time.now + .milliseconds(300)))
+        try await eventually("the suspension") { fencer.takeSuspension() }
 
         switch end {
         case .deadlinePostponed:
             fencer.setDeadline(time.now + .seconds(1000))
             await time.sleep(until: time.now + .seconds(1))
-            fencer.setSuspending(until: nil)
+            fencer.setKillDelay(.zero)
             for process in processes { _ = try process.send(SIGCONT) }
             #expect(await !postmaster.waitForExit(by: time.now + .milliseconds(300)))
             #expect(processes.allSatisfy { ProcessTable.entry($0.pid)?.isSuspended == false })
             return
-        case .timedOut: fencer.setSuspending(until: time.now + .milliseconds(100))
-        case .withdrawn: fencer.setSuspending(until: nil)
-        case .postmasterResumed: _ = try postmaster.send(SIGCONT)
+        case .timedOut: fencer.setKillDelay(.milliseconds(100))
         case .agentExited: try simulateAgentExit(of: fencer)
         }
         for process in processes { #expect(await process.waitForExit(by: time.now + .seconds(30))) }
@@ -232,6 +236,16 @@ import Testing
         try #require(agent == getpid())
         agent = 0
         _ = pwrite(page, &agent, 4, offset)
+    }
+
+    private func server(titles: [String]) async throws -> (postmaster: ProcessHandle, children: [ProcessHandle]) {
+        let script = titles.map { "(exec -a 'postgres: \($0) ' sleep 600) &" }.joined() + " wait"
+        let server = try DetachedProcess.start(
+            #require(SystemInfo.findExecutable("bash")), ["-c", script], environment: EnvironmentVariables.current)
+        try await eventually("all children have started", every: .milliseconds(5)) {
+            ProcessTable.children(of: server.pid).count { $0.name == "sleep" } == titles.count
+        }
+        return (server, ProcessTable.children(of: server.pid).compactMap { ProcessHandle(pid: $0.pid) })
     }
 
     /// A server that has another name, works in another place, and has two children.

@@ -84,7 +84,24 @@ import Testing
         let plan = plan(["synchronous_mode": true, "sealed_failover_silence": 15], [(.nodeFreeze(0), 61, frozen)])
         let isFenced = frozen > 15
         expect(
-            await events(of: 0, in: plan), has: isFenced ? ["the fencer kills"] : [], lacks: isFenced ? [] : Self.ended)
+            await events(of: 0, in: plan), has: isFenced ? ["the fencer suspends"] : [],
+            lacks: isFenced ? [] : Self.ended)
+    }
+
+    private static let modes: [JSONObject] = [[:], ["synchronous_mode": true], ["sealed_failover": "always"]]
+
+    @Test(arguments: modes, [35, 600])
+    func `a primary continues after all hosts have paused`(mode: JSONObject, seconds: Int) async {
+        var plan = plan(mode, (0..<3).map { (.nodeFreeze($0), 61, seconds) })
+        plan.totalDuration = .seconds(seconds + 150)
+        expect(
+            await events(of: 0, in: plan), has: ["the fencer suspends", "PostgreSQL goes on"], lacks: Self.ended)
+    }
+
+    @Test(arguments: [40, 100])
+    func `a suspended primary that has been replaced is never resumed`(frozen: Int) async {
+        let lines = await events(of: 0, in: plan([:], [(.agentFreeze(0), 61, frozen)]))
+        expect(lines, has: ["the fencer suspends", "starts as a standby"], lacks: ["PostgreSQL goes on"])
     }
 
     @Test func `failing heartbeats are logged once`() async {

@@ -1,4 +1,4 @@
-// The fencer is a process that kills PostgreSQL when the lease expires, even if the agent is frozen or dead.
+// The fencer is a process that suspends or kills PostgreSQL when the lease expires, even if the agent is frozen or dead.
 #ifndef CFENCER_H
 #define CFENCER_H
 
@@ -34,9 +34,9 @@ int cfencer_take_suspension(struct cfencer_page *page);
 // received SIGINT before the call. The fencer does not kill such a server.
 int cfencer_is_past_last_commit(pid_t postmaster);
 
-// Announces that the agent is suspending PostgreSQL. If the deadline passes and the postmaster is stopped, the fencer
-// stops its children, and waits until `moment` for a new deadline. It must be reset to 0 before PostgreSQL is resumed.
-void cfencer_set_suspending_until(struct cfencer_page *page, int64_t moment);
+// After the deadline, a running primary is only suspended for this time, unless the agent is dead. A new deadline cancels
+// the kill. The initial value is 0.
+void cfencer_set_kill_delay(struct cfencer_page *page, int64_t nanoseconds);
 // Registers the postmaster. Its start time `started`, in clock ticks since boot, protects against PID reuse. The fencer
 // kills the postmaster and all its children, regardless of their names and working directories. Send the wake signal to
 // make the fencer verify that it can do so.

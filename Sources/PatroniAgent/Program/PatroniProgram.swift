@@ -74,6 +74,7 @@ struct PatroniProgram: Sendable {
         let agent = Agent(ports: ports, configuration: configuration)
         let monitors = [
             Task { await Self.handleSignals(signals, agent) },
+            Task { await keepCodeResident() },
             Task { await monitorCertificates(agent) },
             Task { await monitorHBALockout(agent) },
             Task { await monitorDynamicConfigurationFile(agent) },
@@ -97,9 +98,10 @@ struct PatroniProgram: Sendable {
         } catch { throw StartFailure(error.description) }
         await agent.attach(server)
         serviceReporter?.enter(.running)
-        let handover = VirtualIPHandover(
-            status: ports.status, backend: AgentBackend(agent: agent), time: time, log: log)
-        let handingOver = startService(of: agent, if: { $0.virtualIP != nil }) { await handover.run() }
+        let handover = AutomaticSwitchover(
+            dataDirectory: localConfiguration.postgres.dataDirectory, status: ports.status,
+            backend: AgentBackend(agent: agent), peers: ports.peers, time: time, log: log)
+        let handingOver = Task { await handover.run() }
         let testing = startService(of: agent, if: { $0.backup.shared != nil }) {
             await RestoreTestScheduler(verifier, for: agent).run()
         }
@@ -119,6 +121,18 @@ struct PatroniProgram: Sendable {
         await offPool { recorder.flush(by: SystemClock().now + .seconds(1)) }
         if case .halted = end { return 1 }
         return 0
+    }
+
+    /// An agent that waits for its own code would miss the renewal of the leader lock. Each role uses other code.
+    private func keepCodeResident() async {
+        var pause = Duration.seconds(1)
+        while !Task.isCancelled {
+            await time.sleep(until: time.now + pause)
+            do throws(FileError) {
+                try await offPool { () throws(FileError) in try ResidentCode.keepLoadedPages() }
+            } catch { return log.warning("could not keep the agent's code in memory: \(error)") }
+            pause = min(pause * 2, .seconds(10))
+        }
     }
 
     private func prepareDataDirectory() async throws(StartFailure) {

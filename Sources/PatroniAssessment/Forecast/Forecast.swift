@@ -200,7 +200,8 @@ extension LiveCluster {
         if settings.isSynchronousModeStrict, remaining.isEmpty { return .stop(after: .zero ... .zero) }
         // With quorum commit, any other standby can confirm instead.
         if cluster.sync.quorum >= lostStandbys { return .uninterrupted }
-        if [nil, .successorCannotCommit].contains(cluster.sealedFailoverObstacleForReports(settings)),
+        if [nil, .successorCannotCommit, .noQualifiedSuccessor].contains(
+            cluster.sealedFailoverObstacleForReports(settings)),
             remaining.count >= min(settings.synchronousNodeCount, cluster.sync.standbys.count)
         {
             // The bounds include an election in the DCS, and the time in which a cascading replica leaves its upstream.

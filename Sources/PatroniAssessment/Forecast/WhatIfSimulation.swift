@@ -95,7 +95,7 @@ struct WhatIfSimulation {
         let left =
             timing == .bestCase ? max(live.minimumLeaderLockLifetime - settings.loopWait, .seconds(1)) : settings.ttl
         lockExpiry = now + left + timing.keyExpiryDelay
-        let isSealing = live.cluster.sealedFailoverObstacleForReports(settings) == nil
+        let isSealing = [nil, .noQualifiedSuccessor].contains(live.cluster.sealedFailoverObstacleForReports(settings))
         let unanswered = live.cluster.leaderMember?.sealedFailoverStatus?.unresponsiveMembers ?? []
         for index in members.indices {
             members[index].nextCycleTime = now + settings.loopWait

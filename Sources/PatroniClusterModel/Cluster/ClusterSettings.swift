@@ -34,9 +34,9 @@ package struct ClusterSettings: Sendable, Hashable, Codable {
     package var allowsSealedFailover = true
     /// Whether sealed failover is also allowed with asynchronous replication.
     package var allowsAsyncSealedFailover = false
-    /// How long the leader must be unreachable before a sealed failover. If nil, the default for the replication mode
-    /// applies (``effectiveSealedFailoverSilence``).
-    package var sealedFailoverSilence: Duration?
+    /// How long the leader must be unreachable before a sealed failover. Older flight records lack the value, so read
+    /// ``effectiveSealedFailoverSilence``.
+    package var sealedFailoverSilence: Duration? = Heartbeat.defaultSilence
     /// A replica with more lag than this is not made synchronous. Nil means no limit.
     package var maximumLagOnSyncNode: ByteCount?
     package var isFailsafeModeEnabled = false

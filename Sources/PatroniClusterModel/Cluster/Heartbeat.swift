@@ -8,6 +8,8 @@ import PatroniSupport
 /// few of these promises are still valid, the leader suspends its PostgreSQL (docs/split-brain.md).
 package enum Heartbeat {
     package static let period: Duration = .milliseconds(500)
+    /// The default of `sealed_failover_silence`. It outlasts the pause of a typical live migration.
+    package static let defaultSilence: Duration = .seconds(5)
     /// After receiving a heartbeat, a standby does not take over for at least this long. A ``TakeoverList`` can require
     /// a longer time.
     package static let noTakeoverPromiseDuration: Duration = .seconds(2)
@@ -42,15 +44,12 @@ package struct SealedFailoverStatus: Sendable, Hashable, Codable {
     package var sealedTakeoverListVersion: KeyVersion?
     /// The members that do not accept the leader's heartbeats. Only the leader publishes this.
     package var unresponsiveMembers: [MemberName]?
-    /// Whether a sealed member prefers the candidate with the least WAL to replay. Earlier releases do not, and all
-    /// candidates must use the same order.
-    package var comparesReplay: Bool?
     /// Whether the member lacks its required watchdog. It is published only while the leader is unreachable.
     package var hasWatchdogFailed: Bool?
 
     private enum CodingKeys: String, CodingKey {
         case unreachableLeader = "missed", sealedTakeoverListVersion = "sealed", unresponsiveMembers = "unanswered"
-        case comparesReplay, hasWatchdogFailed
+        case hasWatchdogFailed
     }
 
     package init(unreachableLeader: MemberName? = nil, sealedTakeoverListVersion: KeyVersion? = nil) {
@@ -63,7 +62,6 @@ package struct SealedFailoverStatus: Sendable, Hashable, Codable {
         out["misses"] = unreachableLeader.map { .string($0.text) }
         out["sealed"] = sealedTakeoverListVersion.map { .string($0.text) }
         out["unanswered"] = unresponsiveMembers.map { .array($0.map { .string($0.text) }) }
-        out["compares_replay"] = comparesReplay.map(JSON.bool)
         out["watchdog_failed"] = hasWatchdogFailed.map(JSON.bool)
         return out
     }
@@ -71,7 +69,6 @@ package struct SealedFailoverStatus: Sendable, Hashable, Codable {
     init(_ object: JSONObject) {
         unreachableLeader = object["misses"]?.string.map { MemberName($0) }
         sealedTakeoverListVersion = object["sealed"]?.string.map { KeyVersion($0) }
-        comparesReplay = object["compares_replay"]?.bool
         hasWatchdogFailed = object["watchdog_failed"]?.bool
         unresponsiveMembers = object["unanswered"]?.array?.compactMap { $0.string.map { MemberName($0) } }
     }

@@ -92,11 +92,8 @@ extension ClusterSettings {
         return isSynchronous ? .sync : allowsAsyncSealedFailover ? .successors : nil
     }
 
-    /// How long the leader must be unreachable before the standbys start a sealed failover. The default is longer with
-    /// asynchronous replication, because a failover then loses the latest commits.
-    package var effectiveSealedFailoverSilence: Duration {
-        sealedFailoverSilence ?? (takeoverListKey == .successors ? .seconds(5) : Heartbeat.noTakeoverPromiseDuration)
-    }
+    /// How long the leader must be unreachable before the standbys start a sealed failover.
+    package var effectiveSealedFailoverSilence: Duration { sealedFailoverSilence ?? Heartbeat.defaultSilence }
 
     /// After receiving a heartbeat, a standby does not take over for this long. With asynchronous replication, the
     /// `successors` key can specify a longer time.

@@ -4,8 +4,10 @@ import PatroniSupport
 
 /// The result of the final check before an unresponsive primary is killed.
 package enum PrimaryLiveness: Sendable, Hashable, Codable {
-    /// No sign of life has been seen since the status query began to fail.
+    /// The samples since the status query began to fail show no sign of life.
     case noSignOfLife
+    /// PostgreSQL has not responded, and no current pair of samples is complete. The agent itself might be starved.
+    case unknown(lastSignOfLife: Moment?)
     /// The most recent sign of life.
     case seen(SignOfLife, at: Moment)
     /// PostgreSQL has responded although its storage has stalled or failed, and has shown no activity since.
@@ -15,14 +17,16 @@ package enum PrimaryLiveness: Sendable, Hashable, Codable {
     /// primary has been unresponsive counts from the same moment.
     package static let observationDelay = Duration.milliseconds(250)
 
-    private enum CodingKeys: String, CodingKey { case noSignOfLife = "noSign", seen, respondedWithoutStorage }
+    private enum CodingKeys: String, CodingKey { case noSignOfLife = "noSign", seen, respondedWithoutStorage, unknown }
     private enum RespondedWithoutStorageCodingKeys: String, CodingKey { case at, lastSignOfLife }
+    private enum UnknownCodingKeys: String, CodingKey { case lastSignOfLife }
     private enum SeenCodingKeys: String, CodingKey { case _0, at }
 }
 
 package enum SignOfLife: String, Sendable, Hashable, Codable {
     case querySucceeded = "queryAnswered"
     case walWritten
+    case volumeWriting
     case sessionsWorking
     case agentSessionWaitingForLock = "lockWait"
     case loginInProgress = "slowLogin"
@@ -33,6 +37,7 @@ package enum SignOfLife: String, Sendable, Hashable, Codable {
         switch self {
         case .querySucceeded: "a repeated status query succeeded"
         case .walWritten: "WAL is being written"
+        case .volumeWriting: "the volume on which it waits is completing writes"
         case .sessionsWorking: "client sessions are working"
         case .agentSessionWaitingForLock: "the agent's session is waiting for a lock"
         case .loginInProgress: "a login is in progress"

@@ -115,11 +115,9 @@ package struct DynamicSettings: Sendable, Hashable {
         settings.managesSynchronizedStandbySlots = reader.flag("manage_synchronized_standby_slots")
         settings.allowsSealedFailover = reader.flag("sealed_failover")
         settings.allowsAsyncSealedFailover = reader.text("sealed_failover")?.lowercased() == "always"
-        if reader.integer("sealed_failover_silence") != nil {
-            let least = Int(Heartbeat.noTakeoverPromiseDuration.wholeSeconds)
-            settings.sealedFailoverSilence = .seconds(
-                min(readClamped(reader, "sealed_failover_silence", minimum: least), Int(Int32.max)))
-        }
+        let leastSilence = Int(Heartbeat.noTakeoverPromiseDuration.wholeSeconds)
+        settings.sealedFailoverSilence = .seconds(
+            min(readClamped(reader, "sealed_failover_silence", minimum: leastSilence), Int(Int32.max)))
         settings.primaryRaceBackoff = .seconds(max(0, reader.integer("primary_race_backoff") ?? 0))
         settings.isFailsafeModeEnabled = reader.flag("failsafe_mode")
         settings.useSlots = reader.flag("postgresql.use_slots")

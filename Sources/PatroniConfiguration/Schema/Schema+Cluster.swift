@@ -261,11 +261,8 @@ extension Schema {
             """
         ),
         dynamicSetting(
-            "sealed_failover_silence", .integer(2...Int64(Int32.max), unit: "s"), nil,
-            """
-            Time in seconds for which the primary must be unreachable before a sealed failover (fast failover) starts. \
-            Defaults to 2 with synchronous replication and 5 with asynchronous replication.
-            """
+            "sealed_failover_silence", .integer(2...Int64(Int32.max), unit: "s"), 5,
+            "Time in seconds for which the primary must be unreachable before a sealed failover (fast failover) starts."
         ),
         dynamicSetting(
             "failsafe_mode", .boolean, false,

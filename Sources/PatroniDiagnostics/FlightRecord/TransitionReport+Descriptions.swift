@@ -102,6 +102,7 @@ extension CycleRecord {
                 ? "members that can still reach the leader: none"
                 : "members that can still reach the leader: \(names.map(\.text).joined(separator: ", "))"
         case .ownPrimaryLiveness(.noSignOfLife): "rechecked PostgreSQL: no activity detected"
+        case .ownPrimaryLiveness(.unknown): "rechecked PostgreSQL: the check has not finished"
         case .ownPrimaryLiveness(.seen(let sign, _)): "rechecked PostgreSQL, last activity: \(sign.text)"
         case .ownPrimaryLiveness(.respondedWithoutStorage):
             "rechecked PostgreSQL: it responds, but cannot use its storage"

@@ -74,8 +74,7 @@ extension PeerStatus {
             isInRecovery: true, position: member.position, timeline: member.timeline, tags: member.tags,
             hasWatchdogFailed: member.sealedFailoverStatus?.hasWatchdogFailed == true)
         response.site = member.site
-        // All sealed members must use the same order, and earlier releases ignore the backlog.
-        if member.sealedFailoverStatus?.comparesReplay == true { response.replayedPosition = member.replayedPosition }
+        response.replayedPosition = member.replayedPosition
         self.init(name: member.name, response: response)
     }
 }

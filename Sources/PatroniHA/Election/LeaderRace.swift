@@ -67,7 +67,7 @@ enum LeaderRace {
             """
         ) { situation in
             guard case .unknown? = situation.facts.lockAcquisition, situation.isPrimary, !situation.isPaused,
-                situation.remainingLease == .zero
+                situation.remainingLease == .zero, !situation.isSuspendedRecently
             else {
                 return nil
             }

@@ -25,6 +25,7 @@ struct WriteDeadline: Sendable, Hashable {
             Self.promiseOfPeer(situation, peers, isUnlisted: isUnlisted),
             Self.promiseOfPreviousAgent(situation, peers),
             isManual ? nil : Self.leaseInPreviousDCS(situation, peers),
+            isManual ? nil : Self.suspendedPrimary(situation, peers),
             Self.raceBackoff(situation),
         ].compactMap(\.self)
         let last =
@@ -77,6 +78,16 @@ struct WriteDeadline: Sendable, Hashable {
                 of: situation.settings.ttl, since: situation.ruleState.leaderLockFreeSince)
         else { return nil }
         return Self(.waitingForPrimaryInEmptyDCS(left: remaining), remaining: remaining)
+    }
+
+    /// An agent that has returned from a freeze reports a primary in an unknown state. It gets as long to acquire the lock
+    /// again as it waits for the DCS.
+    private static func suspendedPrimary(_ situation: Situation, _ peers: [PeerStatus]) -> Self? {
+        guard let primary = peers.first(where: { $0.response.map { !$0.isInRecovery && $0.state == nil } == true }),
+            let remaining = situation.remaining(
+                of: situation.settings.retryTimeout, since: situation.ruleState.leaderLockFreeSince)
+        else { return nil }
+        return Self(.primaryStillAlive(primary.name), remaining: remaining)
     }
 
     /// A primary that is still sending WAL gets `primary_race_backoff` to acquire its lock again. In the first `loop_wait`,

@@ -195,6 +195,8 @@ extension Reason {
             sealed failover: waiting for more synchronous standbys to stop replicating from the unreachable leader \
             (stopped: \(count), required: \(needed))
             """
+        case .primaryMightBeServing: "sealed failover: not taking over: the leader might still be serving clients"
+        case .replayingBeforeTakeover: "sealed failover: not taking over yet: this member has WAL to replay"
         case .couldNotCommitAfterTakeover:
             """
             sealed failover: not taking over yet: synchronous_mode_strict is on, and no other replica is available to \

@@ -85,7 +85,7 @@ package enum Reason: Sendable, Hashable, Codable {
     /// This member is disconnecting from the former leader, so that its LSN stops changing before the election.
     case disconnectingFromFormerLeader
     case tooFewSealedStandbys(Int, needed: Int)
-    case couldNotCommitAfterTakeover
+    case primaryMightBeServing, replayingBeforeTakeover, couldNotCommitAfterTakeover
     case yieldingTakeover(to: MemberName)
     case takingOverWithEnoughSealedStandbys([MemberName], needed: Int)
     case takingOverAsMostAdvancedReplica
@@ -242,6 +242,7 @@ package enum Reason: Sendable, Hashable, Codable {
             "notHealthiestWhilePaused", backingOffAfterFailedPromotion =
             "backingOff", healthiestInLeaderRace = "healthiest", lostRace, formerLeaderRunsWithoutAgent, planUnreadable
         case peerHasLessToReplay, formerLeaderIsRecovering, registeringNewDatabase, confirmingFormerLeaderIsDown
+        case primaryMightBeServing, replayingBeforeTakeover
         case resettingKeysOfFormerRole, couldNotCommitAfterTakeover, awaitingOnlyStandby, examiningStoppedPrimary
         case lockAcquisitionOutcomeUnknown = "raceUndecided", yieldingToCandidate = "yieldingTo", notSynchronous,
             raceBackoff, notInFailsafeMap, mayHaveFailsafePromise =

@@ -25,39 +25,28 @@ enum IsolatedLeaderRules {
             Rule(
                 "give-way",
                 """
-                The agent demotes a primary that no member can reach, and releases the leader lock. It first waits \
-                until the synchronous standbys needed for a takeover have reported the primary as unreachable, and \
-                one of them could be promoted and commit. The isolated primary cannot complete any commits.
+                The agent demotes a primary that no member can reach, and releases the leader lock, if a successor is ready \
+                among the members that report the primary as unreachable. With asynchronous replication, all other members \
+                must report that.
                 """
             ) { situation in
-                guard situation.settings.isSynchronous, isIsolated(situation), let cluster = situation.cluster,
-                    cluster.sealedFailoverObstacle(situation.settings) == nil
+                guard isIsolated(situation), var cluster = situation.cluster,
+                    situation.settings.takeoverListKey == .successors
+                        || cluster.sealedFailoverObstacle(situation.settings) == nil
                 else { return nil }
-                let missing = cluster.members.filter { member in
-                    member.sealedFailoverStatus?.unreachableLeader == situation.me
-                        && cluster.sync.hasStandby(member.name)
-                }
-                guard hasSuccessor(among: missing, situation) else { return nil }
+                // The leader cannot query the members, so the election uses their member keys.
+                let reporting = cluster.membersMissingLeader
+                let isSynchronous = situation.settings.isSynchronous
+                // A synchronous primary without its standbys cannot commit, so it serves no other member either.
+                let isMissedByAll = isSynchronous || situation.isPrimary && reporting.count == cluster.members.count - 1
+                if !isSynchronous { cluster.status.leaderLSN = situation.ownLSN }
+                let takeover = EarlyTakeover(
+                    from: isMissedByAll ? .stoppedServing : .unknown,
+                    to: reporting.filter { isSynchronous || $0.timeline == situation.timeline }
+                        .map(PeerStatus.init(publishedBy:)), cluster, situation.settings)
+                guard takeover.successor != nil else { return nil }
                 return .act(
-                    .startJob(.demote(.immediate)), because: .demotingBecauseUnreachable(by: missing.map(\.name)))
-            },
-            Rule(
-                "give-way-without-sync",
-                """
-                With asynchronous replication, the agent demotes the primary and releases the leader lock if all other \
-                members report the primary as unreachable. This requires a replica that is eligible for promotion and \
-                within maximum_lag_on_failover.
-                """
-            ) { situation in
-                guard situation.settings.takeoverListKey == .successors, situation.isPrimary, isIsolated(situation),
-                    let cluster = situation.cluster
-                else { return nil }
-                let others = cluster.members.filter { $0.name != situation.me }
-                guard others.allSatisfy({ $0.sealedFailoverStatus?.unreachableLeader == situation.me }),
-                    hasSuccessor(among: others.filter { $0.timeline == situation.timeline }, situation)
-                else { return nil }
-                return .act(
-                    .startJob(.demote(.immediate)), because: .demotingBecauseUnreachable(by: others.map(\.name)))
+                    .startJob(.demote(.immediate)), because: .demotingBecauseUnreachable(by: reporting.map(\.name)))
             },
         ])
 
@@ -87,15 +76,5 @@ enum IsolatedLeaderRules {
         }
         return situation.settings.isSynchronous
             ? cluster.memberThatReplaced(leader: situation.me, in: TakeoverList(cluster.sync)) : nil
-    }
-
-    /// The leader cannot query the members, so the election uses their member keys.
-    private static func hasSuccessor(among members: [Member], _ situation: Situation) -> Bool {
-        guard let cluster = situation.cluster else { return false }
-        var election = Election(
-            withoutLeaderOf: cluster, situation.settings, replicas: members.map(PeerStatus.init(publishedBy:)))
-        election.requireCommits(without: situation.me, cluster, situation.settings)
-        if !situation.settings.isSynchronous { election.required.leaderLSN = situation.ownLSN }
-        return election.winner != nil
     }
 }

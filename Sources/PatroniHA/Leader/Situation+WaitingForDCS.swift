@@ -10,7 +10,7 @@ extension Situation {
     /// so it stops when Patroni would: `retry_timeout` after its renewal was due.
     func decisionToWaitForDCS(because reason: Reason, again: Duration) -> Decision? {
         let left = remainingLease - shutdownMarginBeforeLeaseExpiry
-        guard left > .zero else { return nil }
+        guard left > .zero else { return isSuspendedRecently ? .endCycle(reason, again: again) : nil }
         if isRenewalOverdueWithoutStandby {
             if left > Self.peerQueryTimeout, let query = pendingPeerQuery { return query }
             if let peers = facts.peers, !peers.isEmpty, peers.allSatisfy({ $0.server == .unreachable }) { return nil }
@@ -19,6 +19,12 @@ extension Situation {
     }
 
     package static let peerQueryTimeout = Duration.seconds(2)
+
+    /// A suspended primary needs no lease. If the DCS was frozen together with this host, it needs some time too.
+    var isSuspendedRecently: Bool {
+        observation.postgresSuspendedSince != nil && job == nil
+            && hasElapsed(lessThan: settings.retryTimeout, since: observation.postgresSuspendedSince)
+    }
 
     private var isRenewalOverdueWithoutStandby: Bool {
         guard isPrimary, !isPaused, let extendedAt = observation.leaseExtendedAt else { return false }

@@ -1,4 +1,4 @@
-// Rules for a primary that the agent has suspended to prevent split-brain during a possible sealed failover.
+// Rules for a primary that the agent has suspended to prevent split-brain.
 
 import PatroniClusterModel
 
@@ -16,17 +16,19 @@ enum SuspendedPrimaryRules {
                 "too-long",
                 """
                 If a primary that was suspended to prevent split-brain cannot be resumed within ttl, the agent \
-                restarts PostgreSQL as a replica to serve reads. This also applies in maintenance mode.
+                restarts PostgreSQL as a replica to serve reads. This also applies in maintenance mode. Outside that \
+                mode, the agent does so at once if another member has been promoted.
                 """
             ) { situation in
-                guard
-                    !situation.hasElapsed(
-                        lessThan: situation.settings.ttl, since: situation.observation.postgresSuspendedSince)
-                else {
-                    return nil
-                }
+                let isOverdue = !situation.hasElapsed(
+                    lessThan: situation.settings.ttl, since: situation.observation.postgresSuspendedSince)
+                let isReplaced =
+                    !situation.isPaused && situation.isPrimary && situation.holdsLeaderLock
+                    && (situation.outdatedTimelineReason != nil || situation.isMissingFromSyncKey)
+                guard isOverdue || isReplaced else { return nil }
                 let demotion: DemotionMode = situation.holdsLeaderLock ? .immediate : .immediateWithoutLock
-                return .act(.startJob(.demote(demotion)), because: .primarySuspendedTooLong)
+                return .act(
+                    .startJob(.demote(demotion)), because: isOverdue ? .primarySuspendedTooLong : .demotedNotHealthiest)
             }
         ])
 }

@@ -12,18 +12,21 @@ enum UnresponsiveServerRules {
             Rule(
                 "give-way",
                 """
-                If sealed failover (fast failover) is available and the primary has been unresponsive and inactive for \
-                typically 5 s, the agent kills PostgreSQL after a final check. This requires a replica whose storage works, \
-                that can commit without this member, and that /sync proves to have every acknowledged commit. With \
-                "sealed_failover: always", no such proof is required.
+                If sealed failover (fast failover) is available, the primary has been inactive for typically 5 s, and a \
+                successor is ready, the agent kills PostgreSQL after a final check. A primary that still responds to \
+                queries gets ttl instead.
                 """
             ) { situation in
-                guard let timeout = situation.settings.earlyFailoverTimeout(in: situation.cluster),
-                    isLeaderUnresponsive(for: timeout, situation)
+                guard let early = situation.settings.earlyFailoverTimeout(in: situation.cluster),
+                    isLeaderUnresponsive(for: early, situation)
                 else { return nil }
-                return situation.decideIfFailoverIsPossible(
-                    pendingStorageQuery(situation)
-                        ?? (situation.hasBetterSuccessor ? killUnlessAlive(within: timeout, situation) : nil))
+                // The liveness check follows the slow queries of the other members, so that its result is current.
+                if let query = situation.pendingPeerQuery ?? pendingStorageQuery(situation) { return query }
+                guard let liveness = situation.facts.ownPrimaryLiveness else { return .fetch(.ownPrimaryLiveness) }
+                let silence = hasRespondedWithoutStorage(situation) ? situation.settings.silentPrimaryTimeout : early
+                let takeover = situation.earlyTakeover(
+                    from: liveness.state(during: silence, at: situation.observation.now))
+                return isLeaderUnresponsive(for: silence, situation) && takeover.successor != nil ? kill : nil
             },
             Rule(
                 "give-way-after-ttl",
@@ -88,18 +91,13 @@ enum UnresponsiveServerRules {
         situation.facts.storageOfPeers == nil ? .fetch(.storageOfPeers(situation.runningReplicas.map(\.name))) : nil
     }
 
-    /// Returns the decision to kill the unresponsive primary, unless one more liveness check finds it alive. That check
-    /// runs after the slow queries of the other members, so that its result is current when the primary is killed.
-    private static func killUnlessAlive(within timeout: Duration, _ situation: Situation) -> Decision? {
-        guard let liveness = situation.facts.ownPrimaryLiveness else { return .fetch(.ownPrimaryLiveness) }
-        return liveness.showsActivity(within: timeout, at: situation.observation.now)
-            ? nil : .act(.startJob(.demote(.immediate)), because: .stoppedUnresponsivePrimary)
-    }
+    private static let kill = Decision.act(.startJob(.demote(.immediate)), because: .stoppedUnresponsivePrimary)
 
     /// Patroni keeps a primary that responds, even if its storage has stalled. Its commits return with the storage.
     private static func killIfSilent(for timeout: Duration, _ situation: Situation) -> Decision? {
-        situation.hasPossibleSuccessor && !hasRespondedWithoutStorage(situation)
-            ? killUnlessAlive(within: timeout, situation) : nil
+        guard situation.hasPossibleSuccessor, !hasRespondedWithoutStorage(situation) else { return nil }
+        guard let liveness = situation.facts.ownPrimaryLiveness else { return .fetch(.ownPrimaryLiveness) }
+        return liveness.showsActivity(within: timeout, at: situation.observation.now) ? nil : kill
     }
 
     private static func hasRespondedWithoutStorage(_ situation: Situation) -> Bool {
@@ -113,7 +111,7 @@ enum UnresponsiveServerRules {
         }
         if hasRespondedWithoutStorage(situation) {
             return """
-                ; PostgreSQL is left running because a failover could lose commits. HINT: If the storage does not recover, \
+                ; PostgreSQL is left running because it still responds to queries. HINT: If the storage does not recover, \
                 run "patronictl failover".
                 """
         }
@@ -121,17 +119,6 @@ enum UnresponsiveServerRules {
         return stalled.isEmpty
             ? ""
             : "; PostgreSQL is left running because the storage of \(stalled.joined(separator: ", ")) has also stalled"
-    }
-}
-
-extension PrimaryLiveness {
-    /// Whether the server was last active less than `timeout` ago.
-    package func showsActivity(within timeout: Duration, at now: Moment) -> Bool {
-        switch self {
-        case .noSignOfLife: false
-        case .seen(_, let at): now - at < timeout
-        case .respondedWithoutStorage(_, let at): at.map { now - $0 < timeout } ?? false
-        }
     }
 }
 

@@ -16,7 +16,10 @@ package struct LeaderFailureDetector: Sendable, Hashable {
     }
 
     package private(set) var leader: MemberName?
-    private var lastHeartbeatAt = Moment(nanoseconds: 0)
+    /// The beginning of the silence: the last heartbeat, or the end of a later pause of this member.
+    private var silenceBeganAt = Moment(nanoseconds: 0)
+    /// When this member last showed that it runs, or nil if that is not tracked.
+    private var observerRanAt: Moment?
     /// The takeover list version in the leader's last heartbeat. The takeover list names the standbys that can take
     /// over in a sealed failover.
     private var lastHeartbeatTakeoverListVersion: KeyVersion?
@@ -37,7 +40,7 @@ package struct LeaderFailureDetector: Sendable, Hashable {
     ) {
         let end = now + settings.heartbeatPromiseDuration
         promisedNoTakeoverUntil = leader == self.leader ? max(promisedNoTakeoverUntil, end) : end
-        (self.leader, lastHeartbeatAt, lastHeartbeatTakeoverListVersion, probeResult) = (
+        (self.leader, silenceBeganAt, lastHeartbeatTakeoverListVersion, probeResult) = (
             leader, now, listVersion, .notProbed
         )
         (heartbeatSilenceTimeout, isLeaderFencedOnHeartbeatLoss) = (
@@ -45,15 +48,29 @@ package struct LeaderFailureDetector: Sendable, Hashable {
         )
     }
 
+    /// Call this at least once per heartbeat period. A member that was paused or starved would have missed the leader's
+    /// heartbeats, so the silence begins again.
+    package mutating func recordObserverRunning(at now: Moment) {
+        if wasObserverPaused(at: now) {
+            silenceBeganAt = now
+            if case .unreachable = probeResult { probeResult = .notProbed }
+        }
+        observerRanAt = now
+    }
+
+    private func wasObserverPaused(at now: Moment) -> Bool {
+        observerRanAt.map { now - $0 >= Heartbeat.period + Heartbeat.noTakeoverPromiseDuration / 2 } ?? false
+    }
+
     /// Records whether the leader's PostgreSQL responded to a probe.
     package mutating func recordProbe(isServerAlive: Bool, at now: Moment) {
-        guard now - lastHeartbeatAt >= Heartbeat.noTakeoverPromiseDuration / 2, probeResult != .alive(nextProbeAt: nil)
+        guard now - silenceBeganAt >= Heartbeat.noTakeoverPromiseDuration / 2, probeResult != .alive(nextProbeAt: nil)
         else {
             return
         }
         let awaitsFencer =
             isLeaderFencedOnHeartbeatLoss
-            && now - lastHeartbeatAt < heartbeatSilenceTimeout + Heartbeat.noTakeoverPromiseDuration
+            && now - silenceBeganAt < heartbeatSilenceTimeout + Heartbeat.noTakeoverPromiseDuration
         probeResult =
             isServerAlive ? .alive(nextProbeAt: awaitsFencer ? now + Heartbeat.period : nil) : .unreachable(at: now)
     }
@@ -62,7 +79,7 @@ package struct LeaderFailureDetector: Sendable, Hashable {
     package var nextPostgresProbeAt: Moment? {
         guard leader != nil else { return nil }
         return switch probeResult {
-        case .notProbed: lastHeartbeatAt + Heartbeat.noTakeoverPromiseDuration / 2
+        case .notProbed: silenceBeganAt + Heartbeat.noTakeoverPromiseDuration / 2
         // Keep probing an unreachable PostgreSQL, because it might come back without its agent.
         case .unreachable(let at): at + Heartbeat.noTakeoverPromiseDuration / 2
         case .alive(let again): again
@@ -71,31 +88,33 @@ package struct LeaderFailureDetector: Sendable, Hashable {
 
     /// Returns the leader if its agent or at least its PostgreSQL is reachable.
     package func reachableLeader(at now: Moment) -> MemberName? {
-        if case .alive = probeResult { leader } else { now - lastHeartbeatAt < heartbeatSilenceTimeout ? leader : nil }
+        if case .alive = probeResult { leader } else { now - silenceBeganAt < heartbeatSilenceTimeout ? leader : nil }
     }
 
     /// Returns the leader if neither its agent nor its PostgreSQL is reachable.
     package func unreachableLeader(at now: Moment) -> MemberName? {
-        guard case .unreachable = probeResult, now - lastHeartbeatAt >= heartbeatSilenceTimeout else { return nil }
+        guard case .unreachable = probeResult, now - silenceBeganAt >= heartbeatSilenceTimeout,
+            !wasObserverPaused(at: now)
+        else { return nil }
         return leader
     }
 
     /// Whether the other standbys have also had time to detect that the leader is unreachable. They received the same
     /// last heartbeat and use the same timeout as this member.
     package func haveAllStandbysHadTimeToDetectFailure(at now: Moment) -> Bool {
-        unreachableLeader(at: now) != nil && now - lastHeartbeatAt >= heartbeatSilenceTimeout + .milliseconds(200)
+        unreachableLeader(at: now) != nil && now - silenceBeganAt >= heartbeatSilenceTimeout + .milliseconds(200)
     }
 
     /// Whether this member is allowed to seal (stop receiving WAL from the unreachable leader). The version of `list`
     /// must equal the version in the leader's last heartbeat. A newer version means that the leader was still alive
     /// afterwards and might have disabled sealed failover.
     package func maySeal(on list: TakeoverList, at now: Moment) -> Bool {
-        unreachableLeader(at: now) != nil && now - lastHeartbeatAt >= list.heartbeatSilenceTimeout
+        unreachableLeader(at: now) != nil && now - silenceBeganAt >= list.heartbeatSilenceTimeout
             && now >= promisedNoTakeoverUntil
             && lastHeartbeatTakeoverListVersion != nil
             && list.versionQualifiedByKey == lastHeartbeatTakeoverListVersion
     }
 
     /// The next time at which the result of ``unreachableLeader(at:)`` can change without a new event.
-    package var nextReachabilityChange: Moment? { leader.map { _ in lastHeartbeatAt + heartbeatSilenceTimeout } }
+    package var nextReachabilityChange: Moment? { leader.map { _ in silenceBeganAt + heartbeatSilenceTimeout } }
 }

@@ -236,11 +236,12 @@ enum SealedFailover {
         Rule(
             "take-over",
             """
-            If this member qualifies and has no better candidate to wait for, it takes over. The agent records the \
-            takeover by writing this member as the leader to the /sync key, or with asynchronous replication to the \
-            /successors key.
+            If this member qualifies and has no better candidate to wait for, it takes over as soon as it has replayed its \
+            WAL and, in strict mode, another replica can confirm its commits. The agent writes this member as the leader \
+            to the /sync key, or with asynchronous replication to the /successors key.
             """
         ) { situation in
+            if let reason = takeoverObstacle(situation) { return .endCycle(reason, again: .milliseconds(100)) }
             guard let list = situation.takeoverList, list.key == .sync else {
                 return .act(.takeOverInSealedFailover, because: .takingOverAsMostAdvancedReplica)
             }
@@ -263,12 +264,20 @@ enum SealedFailover {
         var election = Election(situation, cluster, peers: peers, request: nil)
         (election.required.requiresKnownTimeline, election.required.allowsOlderTimeline) = (true, false)
         for index in election.candidates.indices where isSynchronous {
-            // The seals prove that the WAL which the leader has reported beyond them was never acknowledged.
-            election.candidates[index].isExemptFromLagLimit = true
             (election.candidates[index].hasSealed, election.candidates[index].hasFinalLSN) = (true, true)
         }
-        if let leader = situation.leader { election.requireCommits(without: leader, cluster, situation.settings) }
         return election
+    }
+
+    /// The seal records that no member has reached the leader. A leader that returns cancels it.
+    private static func takeoverObstacle(_ situation: Situation) -> Reason? {
+        let (cluster, election) = (situation.cluster ?? Cluster(), election(situation))
+        let standbys = cluster.membersMissingLeader.map(PeerStatus.init(publishedBy:))
+        return EarlyTakeover(
+            primary: situation.isSealed ? .stoppedServing : .unknown, election: election,
+            standbys: Election(withoutLeaderOf: cluster, situation.settings, replicas: standbys).candidates,
+            settings: situation.settings
+        ).obstacle(to: election.own)
     }
 
     /// Returns the other members that have not reported the leader as unreachable and might still be able to reach it.
@@ -278,18 +287,5 @@ enum SealedFailover {
             member.name != situation.me && member.name != leader
                 && member.sealedFailoverStatus?.unreachableLeader != leader
         }.map(\.name)
-    }
-}
-
-extension Election {
-    /// Disqualifies the candidates that could not commit. In strict mode, that needs another replica that has also reported
-    /// `leader` as unreachable.
-    mutating func requireCommits(without leader: MemberName, _ cluster: Cluster, _ settings: ClusterSettings) {
-        for (index, candidate) in candidates.enumerated() where candidate.obstacle == nil {
-            let canCommit = cluster.canCommit(afterPromoting: candidate.name, settings) {
-                $0.sealedFailoverStatus?.unreachableLeader == leader
-            }
-            if !canCommit { candidates[index].obstacle = .couldNotCommitAfterTakeover }
-        }
     }
 }

@@ -13,6 +13,8 @@ package enum SealedFailoverObstacle: Sendable, Hashable, CustomStringConvertible
     case noSynchronousStandby
     /// In strict mode, no standby in `/sync` has another replica that could confirm its commits.
     case successorCannotCommit
+    /// No replica would win the election.
+    case noQualifiedSuccessor
     /// `successors` lists no standby that could take over.
     case noStandbyInSuccessorsKey
     /// The leader has no fencer. With asynchronous replication, only the fencer prevents split-brain if the primary's
@@ -39,6 +41,7 @@ package enum SealedFailoverObstacle: Sendable, Hashable, CustomStringConvertible
         case .noSynchronousStandby: "there is currently no synchronous standby"
         case .successorCannotCommit:
             "synchronous_mode_strict is on, and no other replica could confirm the commits of a promoted standby"
+        case .noQualifiedSuccessor: "no replica would win the election"
         case .noStandbyInSuccessorsKey:
             "no replica that is eligible for promotion is responding to the leader's heartbeats"
         case .leaderWithoutFencer:
@@ -78,14 +81,13 @@ extension Cluster {
     /// heartbeats fail.
     package func sealedFailoverObstacleForReports(_ settings: ClusterSettings) -> SealedFailoverObstacle? {
         if let obstacle = sealedFailoverObstacle(settings) { return obstacle }
-        guard settings.isSynchronous, let unanswered = leaderMember?.sealedFailoverStatus?.unresponsiveMembers else {
-            return nil
-        }
+        let unanswered = settings.isSynchronous ? leaderMember?.sealedFailoverStatus?.unresponsiveMembers ?? [] : []
         let failing = sync.standbys.filter { name in unanswered.contains { $0.matches(name) } }
         // Compute how many standbys must respond. A takeover needs `quorum + 1` sealed standbys, and the leader allows
         // sealed failover only while all but `quorum` standbys respond.
         let needed = max(sync.quorum + 1, sync.standbys.count - sync.quorum)
-        return failing.isEmpty || sync.standbys.count - failing.count >= needed ? nil : .heartbeatsFailing(failing)
+        return failing.isEmpty || sync.standbys.count - failing.count >= needed
+            ? successorObstacle(settings) : .heartbeatsFailing(failing)
     }
 
     /// Returns whether the member could commit as the primary without the current leader. In strict mode, that needs

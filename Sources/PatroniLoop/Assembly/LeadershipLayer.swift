@@ -18,7 +18,8 @@ struct LeadershipLayer {
             config: state.config, jobs: state.jobs, lease: state.lease, takeoverLists: state.takeoverLists,
             flightRecord: state.flightRecord, leaseGuard: ports.leaseGuard, time: ports.time, log: ports.logger)
         suspension = SuspensionController(
-            config: state.config, ruleState: state.ruleState, jobs: state.jobs, lease: state.lease,
+            config: state.config, postgres: state.postgres, ruleState: state.ruleState, jobs: state.jobs,
+            lease: state.lease,
             takeoverLists: state.takeoverLists, fencing: fencing, board: status.statusBoard,
             flightRecord: state.flightRecord, postmaster: ports.server.postmaster, time: ports.time,
             log: ports.logger)

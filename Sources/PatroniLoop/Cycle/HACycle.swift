@@ -67,6 +67,7 @@ final class HACycle {
     func run(isolation: isolated any Actor = #isolation) async -> Result {
         jobRunner.collectFinishedJob()
         fencing.reportFencing()
+        _ = await suspension.suspendIfFenced()
         var observation = await cycleObserver.observe()
         if await upgrades.resolveConvertedData() { return .completed(rerunAfter: .zero) }
         let wasSuspended = suspension.wasSuspended(since: min(postgres.observedAt, postgres.unresponsiveSince ?? now))
@@ -78,6 +79,7 @@ final class HACycle {
         var cycle = DecisionCycle(observation, ruleState.current)
         var record = CycleRecord(observation: observation, ruleState: ruleState.current, steps: [])
         while true {
+            if await suspension.suspendIfFenced() { return .completed(rerunAfter: .zero) }
             let verdict = cycle.nextVerdict(using: rules)
             observer?.didDecide(verdict, in: cycle)
             let start = now

@@ -59,6 +59,7 @@ final class LeaderMonitor {
 
     /// Probes the leader's PostgreSQL if heartbeats are overdue. Returns the time of the next check.
     func checkLeader(isolation: isolated any Actor = #isolation) -> Moment {
+        detector.recordObserverRunning(at: now)
         if let due = detector.nextPostgresProbeAt, now >= due { probeLeaderPostgres() }
         wakeLoopIfResponsivenessChanged()
         let deadlines = [detector.nextPostgresProbeAt, detector.nextReachabilityChange, now + Heartbeat.period]

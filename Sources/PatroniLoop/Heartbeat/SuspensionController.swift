@@ -13,13 +13,18 @@ final class SuspensionController {
     /// always suspends PostgreSQL until its first DCS write has succeeded.
     private static let reportingThreshold: Duration = .milliseconds(300)
 
-    private var state = SuspensionState()
+    private var state = SuspensionState() {
+        didSet {
+            if state.awaitsLease != oldValue.awaitsLease { board.recordSuspension(isAwaitingLease: state.awaitsLease) }
+        }
+    }
     private var isSignalling = false
     /// Whether the suspension in progress has signalled every process, and only waits for them to stop.
     private var hasSignalledAll = false
     private var isAbortingPromotion = false
 
     private let config: ActiveConfiguration
+    private let postgres: PostgresStateCache
     private let ruleState: RuleStateHolder
     private let jobs: JobStatus
     private let lease: LeaseStatus
@@ -32,11 +37,13 @@ final class SuspensionController {
     private let log: Logger
 
     init(
-        config: ActiveConfiguration, ruleState: RuleStateHolder, jobs: JobStatus, lease: LeaseStatus,
+        config: ActiveConfiguration, postgres: PostgresStateCache, ruleState: RuleStateHolder, jobs: JobStatus,
+        lease: LeaseStatus,
         takeoverLists: TakeoverLists, fencing: FencingController, board: StatusBoard, flightRecord: FlightRecordKeeper,
         postmaster: any PostmasterControl, time: any TimeSource, log: Logger
     ) {
         self.config = config
+        self.postgres = postgres
         self.ruleState = ruleState
         self.jobs = jobs
         self.lease = lease
@@ -59,6 +66,9 @@ final class SuspensionController {
     var isSuspensionRequiredOrInEffect: Bool { state.isRequiredOrInEffect }
     /// Whether all PostgreSQL processes have received the signal to suspend.
     var isPostgresSuspended: Bool { state.isRequiredAndSignalSent && (!isSignalling || hasSignalledAll) }
+
+    /// See ``SuspensionState/awaitsLease``.
+    var awaitsLease: Bool { state.awaitsLease }
 
     /// Returns whether a status query that began at `start` might have failed because of the suspension.
     func wasSuspended(since start: Moment) -> Bool { state.wasSuspended(since: start) }
@@ -97,9 +107,31 @@ final class SuspensionController {
         }
     }
 
-    /// Resumes PostgreSQL, unless it is being demoted or the lease has expired.
+    /// Completes the suspension that the fencer has begun while the agent was frozen. The rules then either
+    /// acquire the lock again or stop the server. Returns true if a suspension has begun, which outdates the HA cycle's facts.
+    func suspendIfFenced(isolation: isolated any Actor = #isolation) async -> Bool {
+        guard !state.awaitsLease, ruleState.role == .primary, jobs.isIdle, postgres.lastStatusAsPrimary != nil else {
+            return false
+        }
+        guard fencing.hasDeadlinePassed else {
+            // The fencer can act on a deadline that has just been replaced. The heartbeat service ends that suspension.
+            if !isSignalling, state.requiredSince == nil, fencing.takeFencerSuspension() { state.markSuspended() }
+            return false
+        }
+        state.awaitLease(at: now)
+        log.warning(
+            "suspending PostgreSQL to prevent split-brain: the agent was frozen until the deadline of the fencer")
+        board.countSuspension()
+        flightRecord.record(.primarySuspended)
+        await sendPendingSignals()
+        return true
+    }
+
+    /// Resumes PostgreSQL, unless it is being demoted or the lease has expired. After an election, the rules must first see
+    /// the DCS with this member's lock, because another member might have been the leader in between.
     func resume(isolation: isolated any Actor = #isolation) async {
-        if jobs.isDemoting || state.wasSuspendedByPreviousAgent && !lease.isValid { return }
+        let hasLease = lease.isValid && !fencing.hasDeadlinePassed && lease.current.raceSnapshot == nil
+        if jobs.isDemoting || state.awaitsLease && !hasLease { return }
         if !isSignalling, fencing.takeFencerSuspension() { state.markSuspended() }
         let start = state.end()
         if start != nil { fencing.refreshDeadlines(isSuspended: isPostgresSuspended) }
@@ -139,6 +171,8 @@ final class SuspensionController {
         state.markSignalLost()
         await sendPendingSignals()
     }
+
+    func prepareForAgentExit() { fencing.recordAgentExit() }
 
     /// Stops a suspended server before the agent exits in maintenance mode, which normally leaves PostgreSQL running. Nothing
     /// would resume the server later, and resuming it now could cause split-brain.

@@ -10,9 +10,9 @@ struct SuspensionState {
     private(set) var requiredSince: Moment?
     /// The last signal to the running postmaster. Nil means unknown, because a previous agent process might have suspended it.
     private var lastSignal: Signal?
-    /// Whether a previous agent process suspended PostgreSQL. The reason for that suspension is unknown, so PostgreSQL
-    /// is resumed only while the lease is valid.
-    private(set) var wasSuspendedByPreviousAgent = false
+    /// Whether PostgreSQL is resumed only with a valid lease. That is the case if the lease has ended, or if a previous agent
+    /// process has suspended PostgreSQL for an unknown reason.
+    private(set) var awaitsLease = false
     /// Whether a suspension that the agent observes must have come from the previous agent process. This becomes false
     /// when the agent sends its first signal or sees the postmaster exit.
     private var canAdoptPreviousSuspension = true
@@ -33,11 +33,17 @@ struct SuspensionState {
     /// Returns whether a status query that began at `start` might have failed because of the suspension.
     func wasSuspended(since start: Moment) -> Bool { isRequiredOrInEffect || resumedAt.map { $0 >= start } == true }
 
-    mutating func begin(at now: Moment) { (requiredSince, suspensionVerifiedAt) = (now, now) }
+    /// The signal is sent even if the fencer has sent one, because only the agent blocks file writes.
+    mutating func begin(at now: Moment) { (requiredSince, suspensionVerifiedAt, lastSignal) = (now, now, nil) }
+
+    mutating func awaitLease(at now: Moment) {
+        if requiredSince == nil { begin(at: now) }
+        awaitsLease = true
+    }
 
     /// Ends the requirement to suspend PostgreSQL. Returns when the suspension began, or nil if there was none.
     mutating func end() -> Moment? {
-        wasSuspendedByPreviousAgent = false
+        awaitsLease = false
         return requiredSince.take()
     }
 
@@ -45,7 +51,7 @@ struct SuspensionState {
     mutating func adoptPreviousAgentSuspension(at now: Moment) {
         guard canAdoptPreviousSuspension else { return }
         if requiredSince == nil { begin(at: now) }
-        (lastSignal, wasSuspendedByPreviousAgent, canAdoptPreviousSuspension) = (.suspend, true, false)
+        (lastSignal, awaitsLease, canAdoptPreviousSuspension) = (.suspend, true, false)
     }
 
     mutating func markSuspended() { (lastSignal, canAdoptPreviousSuspension) = (.suspend, false) }
@@ -71,6 +77,6 @@ struct SuspensionState {
 
     /// Resets the state, because the next postmaster starts unsuspended.
     mutating func markPostmasterExited() {
-        (requiredSince, lastSignal, wasSuspendedByPreviousAgent, canAdoptPreviousSuspension) = (nil, nil, false, false)
+        (requiredSince, lastSignal, awaitsLease, canAdoptPreviousSuspension) = (nil, nil, false, false)
     }
 }

@@ -84,6 +84,7 @@ final class ShutdownCoordinator {
     /// the rules have stopped the agent because of a fatal condition.
     func shutDown(_ purpose: ShutdownSequence.Purpose, isHalted: Bool, isolation: isolated any Actor = #isolation) async
     {
+        suspension.prepareForAgentExit()
         if !isHalted { await publisher.beginSyncStandbyOptOut() }
         let renewal = leaseKeeper.startRenewing()
         // A successor's pod might have been replaced, with a new address, since the last HA cycle.
@@ -147,6 +148,7 @@ final class ShutdownCoordinator {
         var hasFinalLSN = false
         var isDCSUnresponsive = false
         var monitoring: Task<Bool, Never>?
+        var fencing: Task<Void, Never>?
         defer { monitoring?.cancel() }
         while true {
             let step = shutdown.nextStep()
@@ -161,7 +163,10 @@ final class ShutdownCoordinator {
                     await citusWorker.pauseClients()
                 }
                 beginFastShutdown(after: observation, reportingTo: stopResult)
-                if wasLeader { monitoring = superviseLeaderShutdown(stopResult, earlyHandover) }
+                if wasLeader {
+                    monitoring = superviseLeaderShutdown(stopResult, earlyHandover)
+                    fencing = fence.start(stopResult, notBefore: now)
+                }
                 event = .stopRequested
             case .waitForCheckpointOrExit(let timeout):
                 event = await waitForShutdownCheckpointOrExit(
@@ -169,6 +174,8 @@ final class ShutdownCoordinator {
                 switch event {
                 case .checkpointWritten, .successorHasAllWAL:
                     hasFinalLSN = true
+                    // An exiting postmaster has no children that would show the fence that it cannot commit.
+                    if case .checkpointWritten = event { fencing?.cancel() }
                     recordEndOfWrites(isExitingLeader: wasLeader && observation.isAgentShuttingDown)
                 case .serverStopped:
                     monitoring?.cancel()
@@ -243,7 +250,6 @@ final class ShutdownCoordinator {
             }
             earlyHandover.resolve(end)
         }
-        _ = fence.start(result, notBefore: now)
         // A killed process does not exit while it is blocked on storage.
         Task { if await monitoring.value { result.resolve(.success(())) } }
         return monitoring

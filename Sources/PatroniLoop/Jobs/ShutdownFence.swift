@@ -50,7 +50,8 @@ final class ShutdownFence {
         _ = start(result, notBefore: now)
     }
 
-    /// Supervises a fast shutdown until it can no longer commit. No session is suspended before `graceEnd`.
+    /// Supervises a fast shutdown until it can no longer commit. No session is suspended before `graceEnd`. Cancel the
+    /// task only if the shutdown checkpoint has been written.
     func start(_ result: StopResult, notBefore graceEnd: Moment, isolation: isolated any Actor = #isolation)
         -> Task<Void, Never>
     {
@@ -62,7 +63,7 @@ final class ShutdownFence {
     ) async {
         var (areSuspended, hasRenewedLock) = (false, false)
         while result.resolvedValue == nil {
-            if await postmaster.isFenced() {
+            if await postmaster.isFenced() || Task.isCancelled {
                 leaseKeeper.record(.writesStopped)
                 // A suspended process that cannot commit, such as an autovacuum worker, would block the shutdown.
                 if areSuspended { await postmaster.resumeSessions() }

@@ -11,6 +11,8 @@ import PatroniSupport
 /// Sets the deadlines after which PostgreSQL must not accept writes. In all methods, `isSuspended` is true if
 /// PostgreSQL has received the signal to suspend.
 final class FencingController {
+    private var isAgentExiting = false
+
     private let config: ActiveConfiguration
     private let jobs: JobStatus
     private let lease: LeaseStatus
@@ -59,7 +61,16 @@ final class FencingController {
 
     func clearFencerSuspensionDeadline() { leaseGuard.setSuspensionDeadline(nil) }
 
-    /// Returns true once after the fencer has suspended PostgreSQL, which it does after a freeze of the host.
+    /// Whether the fencer's deadline has passed. The agent normally stops PostgreSQL earlier, so it was frozen or starved.
+    var hasDeadlinePassed: Bool { leaseGuard.fencerDeadline.map { now >= $0 } ?? false }
+
+    /// Call this method before a shutdown that is not a job.
+    func recordAgentExit() {
+        isAgentExiting = true
+        leaseGuard.setKillDelay(.zero)
+    }
+
+    /// Returns true once after the fencer has suspended PostgreSQL.
     func takeFencerSuspension() -> Bool { leaseGuard.takeSuspension() }
 
     /// Logs and records that the fencer has killed PostgreSQL, if it has done so since the last call.
@@ -80,6 +91,8 @@ final class FencingController {
     /// when the lease expires or when a successor could take over, whichever is earlier. Without the second limit, an
     /// asynchronous primary whose agent has died would acknowledge writes after its successor's promotion.
     private func updateWriteDeadlines(previousLease: LeaderLease, isSuspended: Bool) {
+        // A job or a shutdown would wait for a suspended server.
+        defer { leaseGuard.setKillDelay(jobs.isIdle && !isAgentExiting ? config.settings.ttl : .zero) }
         // The successors' promises do not limit a promotion, because a promotion first rewrites the successor list.
         let promised = jobs.isPromoting ? nil : takeoverLists.writeDeadlines.forSuccessorsKey.writeDeadline(for: me)
         jobs.allowPrimaryRole(until: lease.current.jobDeadline.end.map { min($0, promised ?? $0) })

@@ -47,7 +47,21 @@ final class PostgresObserver {
     /// Queries PostgreSQL and returns its state, or `unresponsive` if the query times out. The result is applied to the
     /// lease immediately, because a slow DCS can delay the rest of the cycle.
     func query(startedAt start: Moment, isolation: isolated any Actor = #isolation) async -> ServerObservation {
-        let deadline = queryDeadline(startingAt: start)
+        guard suspension.awaitsLease, jobs.isIdle, let status = postgres.lastStatusAsPrimary else {
+            return await query(startedAt: start, by: queryDeadline(startingAt: start))
+        }
+        // A suspended server cannot respond or change, so the query only shows whether it still exists.
+        var state = await query(startedAt: start, by: start + .milliseconds(100))
+        if case .unresponsive = state.status {
+            state = postgres.latest
+            state.status = status
+        }
+        return state
+    }
+
+    private func query(startedAt start: Moment, by deadline: Moment, isolation: isolated any Actor = #isolation) async
+        -> ServerObservation
+    {
         var timedOut = ServerObservation(
             directory: postgres.latest.directory, status: .unresponsive("the PostgreSQL status check timed out"),
             slotLSNs: postgres.latest.slotLSNs, parametersPendingRestart: postgres.latest.parametersPendingRestart)

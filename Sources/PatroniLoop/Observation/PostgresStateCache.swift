@@ -18,6 +18,9 @@ final class PostgresStateCache {
     /// Since when PostgreSQL has not responded to any query. It is set only by a query that has timed out.
     private(set) var unresponsiveSince: Moment?
 
+    /// The last response of the running postmaster, if it was a primary then.
+    private(set) var lastStatusAsPrimary: ServerStatus?
+
     init(at now: Moment) { observedAt = now }
 
     var status: ServerStatus { latest.status }
@@ -34,7 +37,10 @@ final class PostgresStateCache {
     /// Stores the result of a status query. If `start` is nil, ``observedAt`` is left unchanged.
     func record(_ state: ServerObservation, queriedAt start: Moment? = nil) {
         latest = state
-        if case .unresponsive = state.status {} else { unresponsiveSince = nil }
+        if case .unresponsive = state.status {
+        } else {
+            (unresponsiveSince, lastStatusAsPrimary) = (nil, state.status.isPrimary ? state.status : nil)
+        }
         if state.directory != .empty || state.status == .stopped { hasReadDirectory = true }
         if let start { observedAt = start }
     }

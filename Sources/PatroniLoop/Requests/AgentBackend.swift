@@ -136,9 +136,15 @@ package struct AgentBackend: APIBackend {
     package func run(_ probe: MemberProbe) async -> MemberProbe.Result {
         switch probe {
         case .storage: .init(isStorageWritable: await probeStorage())
+        case .freeSpace: .init(hasRoom: await probeFreeSpace())
         case .agent: .init(agentID: ports.instance.id)
         case .agentAtAddress(let name): .init(agentID: await agent.identifyAgent(atAddressOf: name))
         }
+    }
+
+    private func probeFreeSpace() async -> Bool? {
+        let directory = await agent.localConfiguration.postgres.dataDirectory
+        return await offPool(by: ports.time.now + .seconds(1)) { try? FileSystemSpace.at(directory) }??.hasRoomToGrow
     }
 
     /// Returns nil if the storage works but the archive is slow. This member is then no better than a stalled primary, but

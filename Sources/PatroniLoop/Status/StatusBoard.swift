@@ -9,6 +9,7 @@ import PatroniPorts
 import PatroniSupport
 
 final class StatusBoard {
+    private var isSuspendedWithoutLease = false
     private var sealedFailoverCounts = StatusSnapshot.SealedFailoverCounts()
     /// The most recent WAL that this member had to discard.
     private(set) var lostWAL: DivergedWAL?
@@ -63,6 +64,11 @@ final class StatusBoard {
     private var settings: ClusterSettings { config.settings }
 
     /// Replaces the snapshot. Components call this method after every change that a health check must reflect immediately.
+    func recordSuspension(isAwaitingLease: Bool) {
+        isSuspendedWithoutLease = isAwaitingLease
+        publishSnapshot()
+    }
+
     func publishSnapshot() {
         var snapshot = snapshot
         let awaitsPromotion = snapshot.role == .replica && snapshot.isLeader(at: postgres.observedAt)
@@ -112,6 +118,7 @@ final class StatusBoard {
             tags: Tags(config.local.tags.valuesForMemberKey), leadershipExpiresAt: lease.expiry,
             nextCycleDueAt: rateLimiter.lastCycleStart + settings.loopWait,
             hasWatchdogFailed: leaseGuard.stepDownReason != nil)
+        snapshot.isServerSuspended = isSuspendedWithoutLease
         snapshot.programVersion = .current
         snapshot.diagnosticConditions = server.diagnosticConditions
         snapshot.slotProblems = server.slotProblems

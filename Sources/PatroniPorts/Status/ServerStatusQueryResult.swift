@@ -36,7 +36,7 @@ extension StatusSnapshot {
 
     /// Whether the REST API queries PostgreSQL, which it does only while the member is running, starting or restarting
     /// (API-091).
-    package var shouldQueryServer: Bool { [.running, .restarting, .starting].contains(state) }
+    package var shouldQueryServer: Bool { [.running, .restarting, .starting].contains(state) && !isServerSuspended }
 }
 
 extension ServerStatus {

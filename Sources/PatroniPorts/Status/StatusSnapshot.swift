@@ -91,6 +91,9 @@ package struct StatusSnapshot: Sendable, Hashable {
     package var poolerFile: FilePath?
     /// Whether `/sync` lists this member for data that has been replaced since.
     package var isUnconfirmedClone = false
+    /// Whether the primary is suspended until this member has a lease again. A query would then delay the response for
+    /// which the other members are waiting.
+    package var isServerSuspended = false
     /// See ``PeerResponse/isRecoveringAsLeader``.
     package var isRecoveringAsLeader = false
     /// See ``PeerResponse/hasFailedPromotion``.

@@ -117,8 +117,8 @@ final class FencerGuard: Sendable {
 
     func takeSuspension() -> Bool { state.withLock { $0.fencer?.takeSuspension() ?? false } }
 
-    /// See ``Fencer/setSuspending(until:)``.
-    func setSuspending(until moment: Moment?) { state.withLock { $0.fencer?.setSuspending(until: moment) } }
+    /// See ``Fencer/setKillDelay(_:)``.
+    func setKillDelay(_ delay: Duration) { state.withLock { $0.fencer?.setKillDelay(delay) } }
 
     /// Sets the postmaster that the fencer kills when the lease expires. Call this as soon as a postmaster is started
     /// or found.

@@ -47,6 +47,7 @@ package struct LeaseGuards: LeaseGuard {
 
     package func setWatchdogDeadline(_ end: Moment?) { watchdog.setLeaseExpiry(end) }
     package func setSuspensionDeadline(_ moment: Moment?) { fencer.expectSuspension(from: moment) }
+    package func setKillDelay(_ delay: Duration) { fencer.setKillDelay(delay) }
     package func takeSuspension() -> Bool { fencer.takeSuspension() }
     package var hasFencer: Bool { fencer.unavailabilityReason == nil }
     package var fencerDeadline: Moment? { fencer.deadline }

@@ -20,6 +20,8 @@ struct ActivitySample: Sendable {
     var sampledAt: Moment
     var processes: [Int32: Process]
     var walSegments: [String: FileStamp]
+    /// The sectors that the block device of `pg_wal` has written, or nil if the volume has no such device.
+    var writtenSectors: UInt64?
 }
 
 extension ActivitySample {
@@ -31,6 +33,7 @@ extension ActivitySample {
         where OfflineWALArchiver.isSegmentFileName(name) {
             walSegments[name] = FileStamp(walDirectory.appending(name))
         }
+        writtenSectors = BlockDevice.writtenSectors(holding: walDirectory)
     }
 
     /// Returns the strongest evidence of activity between `earlier` and this sample.
@@ -49,7 +52,8 @@ extension ActivitySample {
         let isBlockedOnStorage = pairs.contains {
             $0.new.state == "D" && $0.new.voluntaryContextSwitches == $0.old.voluntaryContextSwitches
         }
-        if failure == .storageFault || isBlockedOnStorage { return nil }
+        if failure == .storageFault { return nil }
+        if isBlockedOnStorage { return writtenSectors ?? 0 > earlier.writtenSectors ?? .max ? .volumeWriting : nil }
         if failure == .lockTimeout || pairs.contains(where: \.new.isLoginWaitingForLock) {
             return .agentSessionWaitingForLock
         }
@@ -91,6 +95,8 @@ extension ActivitySample.Process {
     /// because signals and retry loops also wake a stuck backend.
     fileprivate func hasWorked(since old: Self, interval: Duration) -> Bool {
         guard ServerProcess(pid: 0, title: title).isClientBackend else { return false }
+        // Sessions that share a small CPU quota are runnable, but each gets almost no CPU time.
+        if state == "R" && old.state == "R" { return true }
         if cpuTime - old.cpuTime >= max(.milliseconds(30), interval / 20) { return true }
         // With update_process_title off, the title ends with the client's address: `[local]` or `10.0.0.7(4711)`.
         return voluntaryContextSwitches > old.voluntaryContextSwitches

@@ -14,6 +14,8 @@ actor LivenessMonitor {
         var began: Moment
         var failure: StatusFailure
         var sample: ActivitySample?
+        /// Whether ``sample`` has been compared with an earlier one.
+        var hasComparedSamples = false
         var lastSignOfLife: (sign: SignOfLife, at: Moment)?
         /// When PostgreSQL last responded from memory, which does not show that it can write.
         var respondedAt: Moment?
@@ -92,6 +94,8 @@ actor LivenessMonitor {
             outage?.lastSignOfLife = (.querySucceeded, time.now)
         } else if hasAnswered {
             outage?.respondedAt = time.now
+        } else if !isSampled || outage?.hasComparedSamples != true, outage?.respondedAt == nil {
+            return .unknown(lastSignOfLife: outage?.lastSignOfLife?.at)
         }
         return outage?.liveness ?? .noSignOfLife
     }
@@ -118,6 +122,7 @@ actor LivenessMonitor {
     private func add(_ sample: ActivitySample) {
         guard let current = outage, sample.sampledAt >= current.began else { return }
         outage?.sample = sample
+        outage?.hasComparedSamples = current.sample != nil
         guard let earlier = current.sample, let sign = sample.signOfLife(since: earlier, failure: current.failure),
             sign != .loginInProgress || sample.sampledAt - current.began < Self.slowLoginLimit
         else { return }

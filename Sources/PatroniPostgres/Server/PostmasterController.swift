@@ -11,10 +11,6 @@ import PatroniSupport
 /// The entry point for starting, stopping, promoting and suspending the local PostgreSQL server.
 @PostgresActor
 struct PostmasterController {
-    /// How long the fencer waits for the agent to signal every process. That takes a scan of /proc, which can outlast
-    /// the fencing deadline on a busy host with many connections.
-    private static let suspensionTimeout: Duration = .seconds(5)
-
     private let instance: LocalInstance
     private let tracker: PostmasterTracker
     private let connections: ServerConnections
@@ -186,13 +182,11 @@ struct PostmasterController {
     }
 
     func suspend(onSignalled: @Sendable () async -> Void) async {
-        fencer?.setSuspending(until: time.now + Self.suspensionTimeout)
         await tracker.postmaster?.suspend(time: time, onSignalled: onSignalled)
         virtualIP?.setSuspended(true)
     }
 
     func resume(before end: Moment?) async -> Bool {
-        fencer?.setSuspending(until: nil)
         let isResumed = await tracker.postmaster?.resume(before: end, time: time) ?? true
         if isResumed { virtualIP?.setSuspended(false) }
         return isResumed

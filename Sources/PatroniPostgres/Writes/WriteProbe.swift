@@ -130,11 +130,8 @@ struct WriteProbe: Sendable {
     private func isDiskFull(by deadline: Moment) async -> Bool {
         let directory = settings.dataDirectory
         let space = await offPool(by: stepDeadline(deadline)) { try? FileSystemSpace.at(directory) }
-        guard let space, let space else { return false }
-        return space.availableBytes < Self.pageSize
+        return space??.isFull == true
     }
-
-    private static let pageSize = 8192
 
     private func checkForBlockedCommits(
         since first: SQLRow, _ connection: SQLConnection, by deadline: Moment

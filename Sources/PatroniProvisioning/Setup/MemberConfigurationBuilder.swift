@@ -35,6 +35,7 @@ struct MemberConfigurationBuilder: Sendable {
             "bootstrap": [
                 "dcs": [
                     "ttl": 30, "loop_wait": 10, "retry_timeout": 10, "failsafe_mode": true, "synchronous_mode": false,
+                    "sealed_failover_silence": 2,
                     "postgresql": ["use_pg_rewind": true],
                 ],
                 "initdb": [["encoding": "UTF8"], ["locale": .string(locale)], "data-checksums"],

@@ -91,6 +91,9 @@ final class SimulatedAgentProcess {
         for action in waiting { action() }
     }
 
+    /// See ``LeaseGuard/setKillDelay(_:)``.
+    var fencerKillDelay = Duration.zero
+
     /// Marks this agent process as dead and ends all of its pending waits without a result.
     func die(at now: Moment) {
         isDead = true

@@ -47,6 +47,8 @@ struct SimulatedMember {
     var crashRecoveryDuration: Duration?
     /// Whether the fencer has suspended PostgreSQL, and the agent has not taken note of it yet.
     var wasSuspendedByFencer = false
+    /// The faults that currently freeze the whole host, including the fencer.
+    var hostFreezeCount = 0
     /// When the replay of the current promotion finishes.
     var replayEndTime: Moment?
     /// The running agent.

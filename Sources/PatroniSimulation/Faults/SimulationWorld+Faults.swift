@@ -56,6 +56,7 @@ extension SimulationWorld {
         case .serverFreeze(let member): setProcessesFrozen(member, isOn)
         case .nodeCrash(let member): setNodeDown(member, isOn)
         case .nodeFreeze(let member):
+            members[member].hostFreezeCount += isOn ? 1 : -1
             if !isOn { runFencerAfterHostFreeze(member) }
             setAgentFrozen(member, isOn)
             setServerFrozen(member, isOn)

@@ -32,6 +32,11 @@ struct SimulatedLeaseGuard: LeaseGuard {
         }
     }
 
+    func setKillDelay(_ delay: Duration) {
+        let own = world.agentProcesses[agentProcessID]
+        if !own.isDead { own.fencerKillDelay = delay }
+    }
+
     func takeSuspension() -> Bool {
         let own = world.agentProcesses[agentProcessID]
         guard !own.isDead else { return false }
@@ -74,13 +79,29 @@ extension SimulationWorld {
             return
         }
         trace.log(now, .member(member), "the fencer has overslept")
+        if !suspendByFencer(member) { fence(member) }
+    }
+
+    /// Returns false unless the server is a running primary, and its agent is alive.
+    private func suspendByFencer(_ member: Int) -> Bool {
         postgresServers.advance(to: now)
         guard postgresServers[ServerID(member)].phase == .primary, members[member].agentProcess?.isDead == false else {
-            return fence(member)
+            return false
         }
-        trace.log(now, .member(member), "the fencer suspends PostgreSQL")
+        if !members[member].isSuspended { trace.log(now, .member(member), "the fencer suspends PostgreSQL") }
         members[member].wasSuspendedByFencer = true
         setSuspended(member, true)
+        return true
+    }
+
+    /// Keeps the server suspended until there is a new deadline, and kills it after the delay or the death of its agent.
+    private func enforce(_ deadline: Moment, on member: Int, noticedAt noticed: Moment) {
+        guard members[member].fencerDeadline == deadline else { return }
+        let delay = members[member].agentProcess?.fencerKillDelay ?? .zero
+        guard plan.hasFencer, now - noticed < delay, suspendByFencer(member) else { return fence(member) }
+        // A frozen fencer acts as soon as the host resumes, and its delay begins then.
+        let start = members[member].hostFreezeCount > 0 ? now : noticed
+        schedule(after: .milliseconds(200)) { self.enforce(deadline, on: member, noticedAt: start) }
     }
 
     private func handleFencerDeadline(_ member: Int, _ deadline: Moment) {
@@ -94,7 +115,7 @@ extension SimulationWorld {
                 if self.members[member].fencerDeadline == deadline { self.fence(member) }
             }
         }
-        fence(member)
+        enforce(deadline, on: member, noticedAt: now)
     }
 
     private func fence(_ member: Int) {

@@ -34,6 +34,7 @@ extension SmallCluster {
         // An unsealed standby can confirm any further commit.
         let safe = sealed.filter { node in
             node.obstacle == .none && sealed.count(where: { $0.lsn <= node.lsn }) > quorum
+                && LSN(node.lsn).lag(behind: LSN(Self.lastReportedLSN)) <= ClusterSettings().maximumLagOnFailover
         }
         let early = sealed.filter { takesOver($0, in: cluster, yielded: .zero) }
         let late = sealed.filter { takesOver($0, in: cluster, yielded: .seconds(3600)) }

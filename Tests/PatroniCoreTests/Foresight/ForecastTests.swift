@@ -117,6 +117,7 @@ import Testing
         let live = LiveCluster.synchronous()
         var settings = live.settings
         (settings.synchronousMode, settings.allowsAsyncSealedFailover) = (.off, true)
+        settings.sealedFailoverSilence = .seconds(5)
         let forecast = live.with(settings).forecast(.hostFailure("alpha"))
         #expect(forecast.possibleNextLeaders == ["beta", "gamma"])
         let span = try #require(pause(forecast))

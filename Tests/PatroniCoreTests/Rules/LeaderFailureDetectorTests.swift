@@ -13,9 +13,15 @@ import Testing
         TakeoverList(SyncState(leader: "alpha", standbys: ["beta"], version: version))
     }
 
+    private static var settings: ClusterSettings {
+        var settings = ClusterSettings()
+        settings.sealedFailoverSilence = .seconds(2)
+        return settings
+    }
+
     private var heard: LeaderFailureDetector {
         var silence = LeaderFailureDetector()
-        silence.recordHeartbeat(from: "alpha", takeoverListVersion: KeyVersion(5), at: .start, ClusterSettings())
+        silence.recordHeartbeat(from: "alpha", takeoverListVersion: KeyVersion(5), at: .start, Self.settings)
         return silence
     }
 
@@ -45,7 +51,7 @@ import Testing
     @Test func `it comes back with the next heartbeat`() {
         var silence = heard
         silence.recordProbe(isServerAlive: false, at: after(1100))
-        silence.recordHeartbeat(from: "alpha", takeoverListVersion: KeyVersion(5), at: after(3000), ClusterSettings())
+        silence.recordHeartbeat(from: "alpha", takeoverListVersion: KeyVersion(5), at: after(3000), Self.settings)
         #expect(silence.unreachableLeader(at: after(3100)) == nil)
     }
 
@@ -61,7 +67,7 @@ import Testing
 
     @Test func `who only asks for promises can't be replaced by seals`() {
         var silence = LeaderFailureDetector()
-        silence.recordHeartbeat(from: "alpha", takeoverListVersion: nil, at: .start, ClusterSettings())
+        silence.recordHeartbeat(from: "alpha", takeoverListVersion: nil, at: .start, Self.settings)
         silence.recordProbe(isServerAlive: false, at: after(1100))
         #expect(silence.unreachableLeader(at: after(2000)) == "alpha")
         #expect(!silence.maySeal(on: list(nil), at: after(9000)))

@@ -41,6 +41,11 @@ extension Observation {
         }
     }
 
+    fileprivate static func strictWithUnlistedReplica(_ change: (inout Member) -> Void) -> Observation {
+        sealed.settings { $0.isSynchronousModeStrict = true }
+            .cluster { $0.sync = SyncState(leader: "alpha", standbys: ["beta"], version: KeyVersion(5)) }.gamma(change)
+    }
+
     fileprivate func gamma(_ change: (inout Member) -> Void) -> Observation {
         cluster { $0.change("gamma") { change(&$0) } }
     }
@@ -128,7 +133,7 @@ extension Seal {
             "in strict mode, gamma is down too, although its member key has not expired",
             .sealed.settings { $0.isSynchronousModeStrict = true }.cluster { $0.sync.quorum = 0 }
                 .gamma { $0.sealedFailoverStatus = SealedFailoverStatus() },
-            fires: "sealed-failover/not-allowed", then: .settles(.couldNotCommitAfterTakeover)),
+            fires: "sealed-failover/take-over", then: .settles(.couldNotCommitAfterTakeover)),
         Row(
             "the isolated leader of a strict pair stays, because its standby could not commit",
             .unheard.settings { $0.isSynchronousModeStrict = true }.cluster {
@@ -167,11 +172,29 @@ extension Seal {
             }, fires: "sealed-failover/take-over", doing: [.takeOverInSealedFailover], then: .begins(.promote)),
         Row(
             "gamma has the same and less to replay",
-            .withBacklog.gamma { $0.sealedFailoverStatus?.comparesReplay = true },
+            .withBacklog,
             fires: "sealed-failover/peer-is-preferred", then: .settles(.peerHasLessToReplay("gamma"))),
         Row(
-            "an earlier release on gamma would wait for beta", .withBacklog, fires: "sealed-failover/take-over",
-            doing: [.takeOverInSealedFailover], then: .begins(.promote)),
+            "beta wins, but has WAL to replay", .withBacklog.gamma { $0.tags.values["nofailover"] = true },
+            fires: "sealed-failover/take-over", then: .settles(.replayingBeforeTakeover)),
+        Row(
+            "the leader has reported WAL beyond maximum_lag_on_failover",
+            .sealed.cluster { $0.status.leaderLSN = LSN(100 + (30 << 20)) }, fires: "sealed-failover/too-far-behind",
+            then: .settles(.tooFarBehind(ByteCount(30 << 20)))),
+        Row(
+            "in strict mode, gamma is on another timeline", .strictWithUnlistedReplica { $0.timeline = Timeline(2) },
+            fires: "sealed-failover/take-over", then: .settles(.couldNotCommitAfterTakeover)),
+        Row(
+            "in strict mode, gamma would need a rewind", .strictWithUnlistedReplica { $0.position = LSN(101) },
+            fires: "sealed-failover/take-over", then: .settles(.couldNotCommitAfterTakeover)),
+        Row(
+            "in strict mode, gamma is a delayed replica",
+            .strictWithUnlistedReplica { ($0.position, $0.replayedPosition) = (LSN(1 << 30), LSN(100)) }
+                .server(.standby(at: 1 << 30, replayed: 1 << 30)),
+            fires: "sealed-failover/take-over", then: .settles(.couldNotCommitAfterTakeover)),
+        Row(
+            "in strict mode, gamma can follow beta", .strictWithUnlistedReplica { _ in },
+            fires: "sealed-failover/take-over", doing: [.takeOverInSealedFailover], then: .begins(.promote)),
         Row(
             "enough have sealed, and nobody has more", .sealed, fires: "sealed-failover/take-over",
             doing: [.takeOverInSealedFailover],

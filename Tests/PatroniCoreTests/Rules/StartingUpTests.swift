@@ -106,7 +106,7 @@ import Testing
                 "no answer in 2 s" + (reason.map { "; PostgreSQL is left running because \($0)" } ?? "")))
     }
     static let keepsCommits = waits(
-        because: #"a failover could lose commits. HINT: If the storage does not recover, run "patronictl failover"."#)
+        because: #"it still responds to queries. HINT: If the storage does not recover, run "patronictl failover"."#)
 
     @Test(arguments: [leader, synchronous]) func `the final check comes immediately before the kill`(now: Observation) {
         var memory = RuleState()
@@ -124,7 +124,16 @@ import Testing
     static let earlyFailoverRows: [Row] = [
         Row(
             "a synchronous standby with working storage takes over early", synchronous, memory: silentFor(5),
-            world: { $0.liveness = storageFault }, fires: "not-answering/give-way", then: .begins(.demote(.immediate))),
+            fires: "not-answering/give-way", then: .begins(.demote(.immediate))),
+        Row(
+            "a primary that responds keeps its role during a storage stall", synchronous, memory: silentFor(29),
+            world: { $0.liveness = storageFault }, fires: "not-answering/wait", then: keepsCommits),
+        Row(
+            "it is replaced after ttl", synchronous, memory: silentFor(30), world: { $0.liveness = storageFault },
+            fires: "not-answering/give-way", then: .begins(.demote(.immediate))),
+        Row(
+            "an unfinished sample is no evidence", synchronous, memory: silentFor(29),
+            world: { $0.liveness = .unknown(lastSignOfLife: nil) }, fires: "not-answering/wait", then: waits()),
         Row(
             "the primary is slow for a moment", synchronous, memory: silentFor(4), fires: "not-answering/wait",
             then: waits()),
@@ -155,7 +164,7 @@ import Testing
             "sealed_failover: always needs no proof",
             sealing.settings { $0.allowsAsyncSealedFailover = true }.cluster {
                 $0.successors = TakeoverList(of: "alpha", ["beta"], after: .seconds(5))
-            }, memory: silentFor(5), world: { $0.liveness = storageFault }, fires: "not-answering/give-way",
+            }, memory: silentFor(5), fires: "not-answering/give-way",
             then: .begins(.demote(.immediate))),
         Row(
             "the status query fails, but WAL is being written", synchronous, memory: silentFor(100),

@@ -82,7 +82,7 @@ extension Observation {
             "gamma is a primary", .sealed, world: { $0.peers = gamma(isPrimary: true, at: 100) },
             fires: "sealed-failover/primary-alive", then: .settles(.primaryStillAlive("gamma"))),
         Row(
-            "all miss a leader that reaches the store", .unheard, fires: "unheard-leader/give-way-without-sync",
+            "all miss a leader that reaches the store", .unheard, fires: "unheard-leader/give-way",
             then: .begins(.demote(.immediate))),
         Row(
             "gamma still hears it",

@@ -16,7 +16,7 @@ extension LiveCluster {
             leader: "alpha", quorum: mode == .quorum ? standbys.count - 1 : 0, standbys: standbys,
             version: KeyVersion(5))
         var settings = ClusterSettings()
-        settings.synchronousMode = mode
+        (settings.synchronousMode, settings.sealedFailoverSilence) = (mode, .seconds(2))
         return make(cluster, settings)
     }
 

@@ -32,7 +32,7 @@ roles: []
 
 # The dynamic configuration (Patroni's `bootstrap.dcs`), described in docs/configuration.md. Set PostgreSQL parameters and pg_hba
 # here, under `postgresql`. Changes are applied to the running cluster without restarting pods (see applyDcs).
-# A new cluster has `synchronous_mode: quorum`, unless you set synchronous_mode here.
+# A new cluster has `synchronous_mode: quorum` and `sealed_failover_silence: 2`, unless you set them here.
 dcs:
   # Without failsafe mode, an outage of the Kubernetes API server stops writes in every cluster.
   failsafe_mode: true

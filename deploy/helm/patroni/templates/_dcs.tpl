@@ -17,6 +17,7 @@ that the values no longer contain.
 {{- $method := "scram-sha-256" -}}
 {{- range .Values.env }}{{ if and (eq .name "PATRONI_HBA_METHOD") .value }}{{ $method = .value }}{{ end }}{{ end -}}
 synchronous_mode: quorum
+sealed_failover_silence: 2
 postgresql:
   use_pg_rewind: true
   max_slot_wal_keep_percent: 25
@@ -44,12 +45,12 @@ postgresql:
 {{- toJson $dcs -}}
 {{- end -}}
 
-{{/* The dynamic configuration of a new cluster. The Job does not apply the default mode, so an existing cluster keeps its own. */}}
+{{/* The dynamic configuration of a new cluster. The Job does not apply these defaults, so an existing cluster keeps its own. */}}
 {{- define "patroni.initialDcs" -}}
 {{- $applied := include "patroni.appliedDcs" . | fromJson -}}
 {{- $dcs := mergeOverwrite (deepCopy .Values.dcs) (deepCopy $applied) -}}
-{{- if not (hasKey $dcs "synchronous_mode") -}}
-{{- $_ := set $dcs "synchronous_mode" (include "patroni.defaultDcs" . | fromYaml).synchronous_mode -}}
+{{- range $name, $value := pick (include "patroni.defaultDcs" . | fromYaml) "synchronous_mode" "sealed_failover_silence" -}}
+{{- if not (hasKey $dcs $name) }}{{ $_ := set $dcs $name $value }}{{ end -}}
 {{- end -}}
 {{- if .Values.applyDcs -}}
 {{- $_ := set $dcs "helm_chart" (dict "members" (include "patroni.memberNames" . | fromJsonArray) "applied" $applied) -}}

@@ -1,14 +1,14 @@
-// When a leader that cannot serve the virtual IP requests a switchover.
+// When a leader that cannot serve the virtual IP or has a full volume requests a switchover.
 
 import PatroniSupport
 import Testing
 
 @testable import PatroniAgent
 
-@Suite struct VirtualIPHandoverTests {
+@Suite struct AutomaticSwitchoverTests {
     /// Returns the seconds at which a switchover is requested.
-    private func requests(isNeeded: (Int) -> Bool) -> [Int] {
-        var schedule = VirtualIPHandover.Schedule()
+    private func requests(retryInterval: Duration? = .seconds(60), isNeeded: (Int) -> Bool) -> [Int] {
+        var schedule = AutomaticSwitchover.Schedule(retryInterval: retryInterval)
         return (0..<100).filter { second in
             let now = Moment(nanoseconds: 0) + .seconds(second)
             schedule.record(isNeeded: isNeeded(second), at: now)
@@ -20,6 +20,10 @@ import Testing
 
     @Test func `a short outage causes no switchover`() {
         #expect(requests { $0 % 10 != 0 }.isEmpty)
+    }
+
+    @Test func `a full volume causes only one request`() {
+        #expect(requests(retryInterval: nil) { _ in true } == [10])
     }
 
     @Test func `a cancelled switchover is repeated after a minute, even if the candidate was briefly missing`() {

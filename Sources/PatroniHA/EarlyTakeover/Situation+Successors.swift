@@ -20,10 +20,11 @@ extension Situation {
         electionWithoutThisLeader().ranking.contains { facts.storageOfPeers?[$0.name] != false }
     }
 
-    /// Whether the election would have a winner that can commit. Members can share their storage, so only replicas that have
-    /// just completed a write count as candidates, as voters and as the successor's synchronous standby.
-    var hasBetterSuccessor: Bool {
-        winnerThatCanCommit(in: electionWithoutThisLeader { facts.storageOfPeers?[$0.name] == true }) != nil
+    /// Members can share their storage, so only replicas that have just completed a write count as candidates, as voters and
+    /// as the successor's synchronous standby.
+    func earlyTakeover(from primary: EarlyTakeover.PrimaryState) -> EarlyTakeover {
+        let replicas = runningReplicas.filter { facts.storageOfPeers?[$0.name] == true }
+        return EarlyTakeover(from: primary, to: replicas, cluster ?? Cluster(), settings)
     }
 
     /// Whether an operator has requested a failover to another member.
@@ -41,20 +42,14 @@ extension Situation {
     /// report the state of its storage counts, because it might run Patroni.
     package func hasSuccessor(withWALUpTo end: LSN) -> Bool {
         let election = electionWithoutThisLeader { facts.storageOfPeers?[$0.name] != false }
-        return winnerThatCanCommit(in: election).map { $0.lsn >= end } ?? false
+        guard let cluster, let winner = election.winner, election[winner]?.lsn ?? .zero >= end else { return false }
+        return cluster.canCommit(afterPromoting: winner, settings) { election[$0.name]?.isReplica == true }
     }
 
     /// Whether a leader should abandon a shutdown during which its storage or its server has stalled for `ttl`. The lock of an
     /// exiting Patroni expires after that time. Otherwise the failover must be requested, or lose no commits.
     package var shouldAbandonStalledShutdown: Bool {
         if observation.isAgentShuttingDown || isFailoverToOtherMemberRequested { return hasPossibleSuccessor }
-        return cluster?.sealedFailoverObstacle(settings) == nil && hasBetterSuccessor
-    }
-
-    private func winnerThatCanCommit(in election: Election) -> Candidate? {
-        guard let cluster, let winner = election.winner,
-            cluster.canCommit(afterPromoting: winner, settings, isAvailable: { election[$0.name]?.isReplica == true })
-        else { return nil }
-        return election[winner]
+        return cluster?.sealedFailoverObstacle(settings) == nil && earlyTakeover(from: .stoppedServing).successor != nil
     }
 }

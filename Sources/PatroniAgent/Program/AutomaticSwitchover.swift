@@ -1,0 +1,99 @@
+// Requests a switchover if the leader cannot serve the virtual IP or its data volume is full, and another member would do better.
+
+import Logging
+import PatroniAPI
+import PatroniAssessment
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+import SystemPackage
+
+struct AutomaticSwitchover: Sendable {
+    /// Decides when a switchover is requested.
+    struct Schedule {
+        /// How long both the problem and the candidate must last. It is longer than a restart of patroni-vip, and than
+        /// the time between the returns of the links after a switch has restarted.
+        private static let tolerance = Duration.seconds(10)
+
+        /// The minimum time between two requests, in case the switchover is cancelled. Nil means that there is only one.
+        let retryInterval: Duration?
+        private var neededSince: Moment?
+        private var lastRequest: Moment?
+
+        init(retryInterval: Duration?) { self.retryInterval = retryInterval }
+
+        mutating func record(isNeeded: Bool, at now: Moment) { neededSince = isNeeded ? neededSince ?? now : nil }
+        mutating func recordRequest(at now: Moment) { lastRequest = now }
+
+        func isDue(at now: Moment) -> Bool {
+            neededSince.map { now - $0 >= Self.tolerance } == true
+                && lastRequest.map { now - $0 >= retryInterval ?? .seconds(Int32.max) } != false
+        }
+    }
+
+    let dataDirectory: FilePath
+    let status: StatusHolder
+    let backend: any APIBackend
+    let peers: any PeerClient
+    let time: any TimeSource
+    let log: Logger
+
+    func run() async {
+        var forVirtualIP = Schedule(retryInterval: .seconds(60))
+        // A cancelled switchover restarts PostgreSQL, which might not succeed again on a full volume.
+        var forFullVolume = Schedule(retryInterval: nil)
+        while !Task.isCancelled {
+            let snapshot = status.current
+            let isLeading = snapshot.cluster?.leaderName == snapshot.name && snapshot.state == .running
+            let outage = isLeading ? await VirtualIPReport.read(snapshot.virtualIP, time: time)?.outage : nil
+            await switchOver(because: outage, on: &forVirtualIP) { await candidates(snapshot).first }
+            let space = isLeading ? await offPool { try? FileSystemSpace.at(dataDirectory) } : nil
+            if space?.hasRoomToGrow == true { forFullVolume = Schedule(retryInterval: nil) }
+            await switchOver(because: space?.isFull == true ? "the data volume is full" : nil, on: &forFullVolume) {
+                await firstWithRoom(among: candidates(snapshot))
+            }
+            await time.sleep(until: time.now + .seconds(snapshot.virtualIP == nil && space?.isFull != true ? 5 : 1))
+        }
+    }
+
+    private func switchOver(because problem: String?, on schedule: inout Schedule, to find: () async -> Member?) async {
+        guard let problem, let candidate = await find() else { return schedule.record(isNeeded: false, at: time.now) }
+        schedule.record(isNeeded: true, at: time.now)
+        if schedule.isDue(at: time.now), await requestSwitchover(to: candidate.name, because: problem) {
+            schedule.recordRequest(at: time.now)
+        }
+    }
+
+    /// Returns the streaming candidates whose promotion would lose no slot and no virtual IP, best first.
+    private func candidates(_ snapshot: StatusSnapshot) async -> [Member] {
+        guard !snapshot.settings.isPaused, let cluster = snapshot.cluster else { return [] }
+        let request = FailoverRequest(leader: snapshot.name, candidate: nil)
+        let check = await HandoverCheck(request, in: cluster, snapshot.settings) {
+            await backend.fetchJSON(HandoverCheck.endpoint, from: $0)
+        }
+        return check.candidates.filter { $0.losses.isEmpty && $0.member.replicationState == "streaming" }
+            .map(\.member).sorted { $0.tags.failoverPriority > $1.tags.failoverPriority }
+    }
+
+    private func firstWithRoom(among members: [Member]) async -> Member? {
+        for member in members
+        where await peers.probe(.freeSpace, on: member, by: time.now + .seconds(2))?.hasRoom == true {
+            return member
+        }
+        return nil
+    }
+
+    /// Returns whether a request was sent.
+    private func requestSwitchover(to candidate: MemberName, because problem: String) async -> Bool {
+        let me = status.current.name
+        guard let cluster = try? await backend.readCluster(), cluster.leaderName == me, cluster.failover == nil,
+            cluster.operation == .idle, cluster.configuration?.values["pause"].flatMap(Tags.parseBoolean) != true
+        else { return false }
+        log.warning("switching over to \"\(candidate)\", because \(problem) on this node")
+        _ = await backend.writeFailover(FailoverRequest(leader: me, candidate: candidate), ifVersion: nil)
+        backend.wakeLoop()
+        return true
+    }
+}

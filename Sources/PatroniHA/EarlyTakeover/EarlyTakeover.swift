@@ -1,0 +1,102 @@
+// Decides whether a primary is replaced before its leader lock expires. Every such route, report and forecast uses this type.
+
+import PatroniClusterModel
+import PatroniSupport
+
+/// A failover ends every session, and the load moves with the leader. It therefore precedes the expiry of the lock only with
+/// two proofs: the primary has stopped serving, and a successor is ready.
+struct EarlyTakeover: Sendable {
+    /// What the observers have seen of the primary during the required silence.
+    enum PrimaryState: Sendable, Hashable {
+        /// It has responded, sent WAL or made progress.
+        case serving
+        /// An observation is missing or incomplete.
+        case unknown
+        case stoppedServing
+    }
+
+    /// The unreplayed WAL that does not delay a promotion. It covers a record that was received only in part.
+    private static let negligibleBacklog = ByteCount(64 << 10)
+
+    let primary: PrimaryState
+    /// The ordinary election without the primary, with every limit that the operator has set.
+    let election: Election
+    /// The replicas that are known to work, and can confirm the successor's commits.
+    let standbys: [Candidate]
+    let settings: ClusterSettings
+
+    /// Returns why the candidate does not replace the primary now, or nil if both proofs hold.
+    func obstacle(to candidate: Candidate) -> Reason? {
+        guard primary == .stoppedServing else { return .primaryMightBeServing }
+        if let reason = election.reason(against: candidate) { return reason }
+        // A promotion waits for the replay anyway, and the primary might return meanwhile.
+        guard hasReplayedItsWAL(candidate) else { return .replayingBeforeTakeover }
+        let needsStandby = settings.isSynchronous && settings.isSynchronousModeStrict
+        return !needsStandby || standbys.contains { canConfirmCommits($0, of: candidate) }
+            ? nil : .couldNotCommitAfterTakeover
+    }
+
+    /// The winner of the election, if it replaces the primary now.
+    var successor: Candidate? { election.ranking.first.flatMap { obstacle(to: $0) == nil ? $0 : nil } }
+
+    private func hasReplayedItsWAL(_ replica: Candidate) -> Bool {
+        let end = replica.lastRecord?.end ?? replica.lsn
+        return replica.replayedLSN.map { $0.lag(behind: end) <= Self.negligibleBacklog } ?? true
+    }
+
+    /// A replica follows the new timeline only after it has replayed the old one. If it is ahead, it needs a rewind.
+    private func canConfirmCommits(_ standby: Candidate, of successor: Candidate) -> Bool {
+        // The LSNs of replicas that still receive WAL were read at different times.
+        let isAhead = standby.lsn > successor.lsn && !(standby.isReceivingWAL && successor.isReceivingWAL)
+        return standby.name != successor.name && standby.isReplica && standby.canBeSynchronous
+            && CrossSitePolicy(settings.crossSiteMode, primarySite: successor.site).allows(standby.site)
+            && standby.timeline == successor.timeline && hasReplayedItsWAL(standby) && !isAhead
+            && standby.lsn.lag(behind: successor.lsn) <= max(settings.maximumLagOnFailover, Self.negligibleBacklog)
+    }
+}
+
+extension EarlyTakeover {
+    /// Creates the decision of the leader's agent, for which all `replicas` are both candidates and possible standbys.
+    init(from primary: PrimaryState, to replicas: [PeerStatus], _ cluster: Cluster, _ settings: ClusterSettings) {
+        let election = Election(withoutLeaderOf: cluster, settings, replicas: replicas)
+        self.init(primary: primary, election: election, standbys: election.candidates, settings: settings)
+    }
+}
+
+extension PrimaryLiveness {
+    /// Returns what the primary's own agent has observed during the last `silence`.
+    func state(during silence: Duration, at now: Moment) -> EarlyTakeover.PrimaryState {
+        if showsActivity(within: silence, at: now) { return .serving }
+        return if case .unknown = self { .unknown } else { .stoppedServing }
+    }
+
+    /// Whether the server was last active less than `timeout` ago. A response from memory is no activity.
+    package func showsActivity(within timeout: Duration, at now: Moment) -> Bool {
+        switch self {
+        case .noSignOfLife: false
+        case .seen(_, let at): now - at < timeout
+        case .respondedWithoutStorage(_, let at), .unknown(let at): at.map { now - $0 < timeout } ?? false
+        }
+    }
+}
+
+extension Cluster {
+    /// The members that have had no heartbeat, response or WAL from the leader for `sealed_failover_silence`.
+    var membersMissingLeader: [Member] {
+        members.filter { leaderName != nil && $0.sealedFailoverStatus?.unreachableLeader == leaderName }
+    }
+
+    /// Returns why no replica would take over early if the leader failed now, or nil. Member keys are published at
+    /// different times, so their LSNs are not compared.
+    func successorObstacle(_ settings: ClusterSettings) -> SealedFailoverObstacle? {
+        let replicas = members.filter {
+            $0.name != leaderName && ($0.replicationState == "streaming" || $0.timeline == leaderMember?.timeline)
+        }
+        let election = Election(withoutLeaderOf: self, settings, replicas: replicas.map(PeerStatus.init(publishedBy:)))
+            .afterCatchingUp
+        let takeover = EarlyTakeover(
+            primary: .stoppedServing, election: election, standbys: election.candidates, settings: settings)
+        guard let best = election.ranking.first else { return .noQualifiedSuccessor }
+        return takeover.obstacle(to: best) == nil ? nil : .successorCannotCommit
+    }
+}
