@@ -29,8 +29,14 @@ enum CleanRestart {
         observation.server = .running(replica)
         let election = Situation(observation, situation.ruleState, situation.facts).election
         let hasSuccessor = election.candidates.contains { $0.timeline ?? Timeline(1) > replica.timeline ?? Timeline(1) }
-        guard election.winner == situation.me, !election.hasDCSLostChanges, !hasSuccessor else { return nil }
-        return .act(.acquireLeaderLock, because: .healthiestInLeaderRace)
+        guard election.ranking.first?.name == situation.me, !election.hasDCSLostChanges, !hasSuccessor else {
+            return nil
+        }
+        // In failsafe mode, the first member that starts waits for the others for up to `ttl`.
+        if let deadline = election.writeDeadline, deadline.remaining != nil {
+            return .endCycle(deadline.reason, again: .milliseconds(200))
+        }
+        return election.winner == situation.me ? .act(.acquireLeaderLock, because: .healthiestInLeaderRace) : nil
     }
 
     /// Whether the stopped server might have data that only a start as the primary keeps.

@@ -24,6 +24,11 @@ import Testing
         Row(
             "a replica that is behind is no obstacle", stopped, world: { $0.peers = [.standby("beta", at: 90)] },
             fires: "recovery/continue-as-primary", doing: [.acquireLeaderLock], then: .settles(.healthiestInLeaderRace)),
+        Row(
+            "in failsafe mode, it waits for an absent member",
+            stopped.settings { $0.isFailsafeModeEnabled = true }.cluster { $0.failsafe = ["alpha": "", "beta": ""] }
+                .with { $0.failsafe.startedAt = .start }, world: { $0.peers = [.silent("beta")] },
+            fires: "recovery/continue-as-primary", then: .settles(.mayHaveFailsafePromise(["beta"]))),
         startsAsReplica("a replica has all WAL", stopped, peer: .standby("beta", at: 220)),
         startsAsReplica("a member is on a later timeline", stopped, peer: .standby("beta", at: 90, timeline: 2)),
         Row(
