@@ -26,7 +26,9 @@ enum SuspendedPrimaryRules {
                     !situation.isPaused && situation.isPrimary && situation.holdsLeaderLock
                     && (situation.outdatedTimelineReason != nil || situation.isMissingFromSyncKey)
                 guard isOverdue || isReplaced else { return nil }
-                let demotion: DemotionMode = situation.holdsLeaderLock ? .immediate : .immediateWithoutLock
+                // A clone of this host might hold the lock.
+                let isOwnLock = situation.holdsLeaderLock && situation.observation.nameConflict == nil
+                let demotion: DemotionMode = isOwnLock ? .immediate : .immediateWithoutLock
                 return .act(
                     .startJob(.demote(demotion)), because: isOverdue ? .primarySuspendedTooLong : .demotedNotHealthiest)
             }
