@@ -169,7 +169,7 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func `a segment that was archived before the crash is kept only if its copy differs`(isComplete: Bool) async throws
+    func `a segment that was archived before the crash is set aside if its copy differs`(isComplete: Bool) async throws
     {
         let member = try TestMember("crashed") {
             $0.parameters["archive_mode"] = "on"
@@ -187,10 +187,39 @@ import Testing
                 files.dataDirectory.appending("../\(segment)"), isComplete ? content : Array(content.dropLast()))
             member.takeOwnership(of: ["../\(segment)"])
             try await startAsReplica(member.database())
-            if isComplete {
-                try await eventually("the end of the backlog") { !ArchiveBacklog.exists(in: files) }
-            } else {
-                try await steadily("the backlog", for: .seconds(12)) { ArchiveBacklog.exists(in: files) }
+            try await eventually("the end of the backlog", within: .seconds(120)) { !ArchiveBacklog.exists(in: files) }
+            let copy = try? FileReading.bytes(files.walDirectory.appending(segment + ".unarchived"), limit: 1 << 24)
+            #expect(copy?.count == (isComplete ? nil : content.count))
+        }
+    }
+
+    @Test func `a diverged member archives only the segments before the fork`() async throws {
+        let leader = try TestMember("leader")
+        let crashed = try TestMember("crashed") {
+            $0.parameters["archive_mode"] = "on"
+            $0.parameters["archive_command"] = "test -e ../open && cp %p ../%f"
+        }
+        try await withMembers(crashed, leader) {
+            try await crashed.bootstrap()
+            try await leader.clone(from: crashed)
+            try await leader.startFollowing(crashed)
+            let write = "SELECT pg_walfile_name(pg_create_restore_point('a'))"
+            let shared = try #require(await crashed.value(write))
+            try await crashed.value("SELECT pg_switch_wal()")
+            try await crashed.value("CREATE TABLE t (n int)")
+            try await leader.catchUp(with: crashed)
+            try await leader.promote()
+            let abandoned = try #require(await crashed.value(write))
+            try await crashed.value("SELECT pg_switch_wal()")
+            try await crashed.crash()
+            let archive = crashed.server.files.dataDirectory.removingLastComponent()
+            try AtomicFile.write(archive.appending("open"), "")
+            let database = try await crashed.database()
+            #expect(await database.server.rewinder.divergence(from: member(leader)) == .diverged)
+            try await startAsReplica(database)
+            try await eventually("the shared segment") { FileReading.exists(archive.appending(shared)) }
+            try await steadily("no abandoned segment", for: .seconds(6)) {
+                !FileReading.exists(archive.appending(abandoned))
             }
         }
     }

@@ -24,14 +24,22 @@ final class ArchiveBacklog {
     nonisolated static let unlimitedKeepSize = String(Int32.max)
     private static let pollInterval = Duration.seconds(5)
 
+    /// How long a file that a crash might have interrupted is retried, once no other file is pending.
+    private static let interruptedFileTimeout = Duration.seconds(30)
+
     private let base: BaseComponents
+    private let formerPrimary: FormerPrimaryRecovery
     private var monitoredPID: Int32?
     private var isPrimary = false
     private var attempt: Task<Void, Never>?
     private var ending: Ending?
     private var hasLoggedFailure = false
+    /// The interrupted file, if it is the only one that the archive has not accepted.
+    private var refused: (file: String, since: Moment)?
 
-    init(_ base: BaseComponents) { self.base = base }
+    init(_ base: BaseComponents, formerPrimary: FormerPrimaryRecovery) {
+        (self.base, self.formerPrimary) = (base, formerPrimary)
+    }
 
     /// This call blocks.
     nonisolated static func exists(in files: ServerFiles) -> Bool { FileReading.exists(marker(in: files)) }
@@ -40,11 +48,14 @@ final class ArchiveBacklog {
         AgentFile.archiveBacklog.path(in: files.dataDirectory)
     }
 
-    /// Call it before a former primary starts as a replica.
-    static func keepIfNeeded(in files: ServerFiles, binaries: PostgresBinaries, log: Logger) async {
-        if await OfflineWALArchiver(files: files, binaries: binaries, logger: log).pendingFiles().isEmpty { return }
+    /// Call it before a former primary starts as a replica. After a crash, the marker names the file that PostgreSQL might
+    /// have been archiving.
+    static func keepIfNeeded(in files: ServerFiles, hasCrashed: Bool, binaries: PostgresBinaries, log: Logger) async {
+        guard let first = await OfflineWALArchiver(files: files, binaries: binaries, logger: log).pendingFiles().first
+        else { return }
         do throws(FileError) {
-            try await offPool { () throws(FileError) in try AtomicFile.write(marker(in: files), "") }
+            try await offPool { () throws(FileError) in try AtomicFile.write(marker(in: files), hasCrashed ? first : "")
+            }
         } catch { log.warning("could not keep the WAL that has not been archived: \(error)") }
     }
 
@@ -73,8 +84,11 @@ final class ArchiveBacklog {
     private func run(on postmaster: Postmaster) async {
         let files = archiver.files
         guard await offPool({ Self.exists(in: files) }) else { return }
-        (ending, hasLoggedFailure) = (nil, false)
+        (ending, hasLoggedFailure, refused) = (nil, false, nil)
         while await !postmaster.process.waitForExit(by: base.time.now + Self.pollInterval, time: base.time) {
+            if let (file, since) = refused, isPrimary || base.time.now - since >= Self.interruptedFileTimeout {
+                await setAside(file)
+            }
             // A primary archives the files itself.
             if isPrimary { ending = .done }
             if ending == nil, await offPool({ Self.isVolumeNearlyFull(files) }) {
@@ -106,13 +120,20 @@ final class ArchiveBacklog {
         guard row[0] == "on" else { return ending = .done }
         guard let command = row[1], !command.isEmpty else { return ending = .abandoned("archive_command is not set") }
         let (archiver, pending) = (archiver, await archiver.pendingFiles())
-        for file in pending {
+        let interrupted = await offPool { try? FileReading.text(Self.marker(in: archiver.files)) }
+        let archivable = await formerPrimary.filesInLeaderHistory(among: pending)
+        var isInterruptedFileRefused = false
+        for file in archivable {
             guard !isPrimary, ending == nil else { return }
             let result = try? await archiver.result(of: command, for: file, by: .distantFuture)
-            if result?.isSuccess != true, await !markDoneIfArchived(file) {
-                return await recordFailure(result, on: file)
-            }
+            if result?.isSuccess == true { continue }
+            if await markDoneIfArchived(file) { continue }
+            await recordFailure(result, on: file)
+            guard file == interrupted else { return refused = nil }
+            isInterruptedFileRefused = true
         }
+        refused = isInterruptedFileRefused ? refused ?? interrupted.map { ($0, time.now) } : nil
+        guard refused == nil, archivable == pending else { return }
         base.log.info("archived the WAL that was left from this member's time as the primary")
         ending = .done
     }
@@ -129,6 +150,26 @@ final class ArchiveBacklog {
                 == FileReading.bytes(files.walDirectory.appending(file), limit: 1 << 30)
         }
         return isArchived == true ? await archiver.markDone(file) : false
+    }
+
+    /// The archive probably has a copy, which might be incomplete. The file would otherwise keep all WAL on this member, and
+    /// block its archiver after a promotion.
+    private func setAside(_ file: String) async {
+        refused = nil
+        let original = archiver.files.walDirectory.appending(file)
+        let copy = original.appendingSuffix(".unarchived")
+        guard await archiver.pendingFiles().contains(file) else { return }
+        do throws(FileError) {
+            try await offPool { () throws(FileError) in
+                try AtomicFile.write(copy, FileReading.bytes(original, limit: 1 << 30))
+            }
+        } catch { return base.log.warning("\(error)") }
+        guard await archiver.markDone(file) else { return }
+        base.log.error(
+            """
+            could not archive \(file), whose archiving a crash might have interrupted. HINT: Compare the archive's file with \
+            "\(copy)", and replace it if they differ. Alternatively, take a new backup.
+            """)
     }
 
     private func recordFailure(_ result: ProgramResult?, on file: String) async {

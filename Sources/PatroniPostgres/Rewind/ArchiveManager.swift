@@ -26,13 +26,13 @@ final class ArchiveManager {
 
     private var historyArchiving: (circumstances: HistoryArchiving, task: Task<Void, Never>)?
 
-    init(_ base: BaseComponents) {
+    init(_ base: BaseComponents, formerPrimary: FormerPrimaryRecovery) {
         instance = base.instance
         tracker = base.tracker
         connections = base.connections
         time = base.time
         log = base.log
-        backlog = ArchiveBacklog(base)
+        backlog = ArchiveBacklog(base, formerPrimary: formerPrimary)
     }
 
     /// Starts the background work that the observed server needs.

@@ -96,6 +96,9 @@ final class Rewinder {
             return .none
         case .diverged(let reason):
             formerPrimary.recordComparisonWithLeader(hasDiverged: true)
+            if case .diverged(let fork) = await rewind.findDivergencePoint(from: leader, by: time.now + .seconds(10)) {
+                formerPrimary.recordComparisonWithLeader(hasDiverged: true, at: fork.lsn)
+            }
             log.warning("the local timeline has diverged from \(name): \(reason)")
             if !isStopped, case .standby(_, let replayed) = position {
                 // A restartpoint, such as that of the shutdown, could remove the WAL that pg_rewind needs.

@@ -25,6 +25,8 @@ final class FormerPrimaryRecovery {
     private var attempt: PendingValue<Bool>?
     /// The result of the last comparison since the server was a primary.
     private var hasDiverged: Bool?
+    /// Where the WAL has diverged from the leader's history, if that is known.
+    private var fork: LSN?
     /// The server's timeline, and the newest one in the archive if the server has diverged from it.
     private var rejectedArchive: (own: Timeline, newest: Timeline)?
 
@@ -50,7 +52,8 @@ final class FormerPrimaryRecovery {
             }
             let state = try? await instance.controlDataReader.read(by: .distantFuture).state
             if state?.wasPrimary == true {
-                await ArchiveBacklog.keepIfNeeded(in: files, binaries: instance.binaries, log: log)
+                await ArchiveBacklog.keepIfNeeded(
+                    in: files, hasCrashed: state != .shutDown, binaries: instance.binaries, log: log)
                 // After a clean shutdown, `pg_control` has the end of the WAL, so the rules can safely choose an upstream.
                 if state != .shutDown || upstream == .nobody {
                     try await offPool { () throws(FileError) in try AtomicFile.write(marker(in: files), "") }
@@ -60,13 +63,28 @@ final class FormerPrimaryRecovery {
         return await offPool { isPending(in: files) } ? .nobody : upstream
     }
 
-    func recordComparisonWithLeader(hasDiverged: Bool) { self.hasDiverged = hasDiverged }
+    func recordComparisonWithLeader(hasDiverged: Bool, at fork: LSN? = nil) {
+        (self.hasDiverged, self.fork) = (hasDiverged, fork)
+    }
+
+    /// Returns the files that cannot lead a replica beyond the leader's fork. Until the archive has the first segment of the
+    /// new timeline, PostgreSQL restores the segment with the same number from the old one.
+    func filesInLeaderHistory(among names: [String]) async -> [String] {
+        let files = ServerFiles(base.instance.settings)
+        if hasDiverged != true, await !offPool({ Self.isPending(in: files) }) { return names }
+        var firstAbandoned = ""
+        if let fork, let size = await base.connections.walSegmentSize(by: base.time.now + .seconds(5)) {
+            firstAbandoned = String(
+                WALRange(start: fork, count: 1).segmentFileName(on: Timeline(1), segmentSize: size).dropFirst(8))
+        }
+        return names.filter { !OfflineWALArchiver.isSegmentFileName($0) || $0.dropFirst(8).prefix(16) < firstAbandoned }
+    }
 
     /// Ends the isolation if that is possible. Returns `status`, or `.starting` until that has been determined, because
     /// PostgreSQL can accept connections before it has replayed its own WAL.
     func advance(_ status: ServerStatus, by deadline: Moment) async -> ServerStatus {
         guard let running = status.running, let pid = base.tracker.runningPostmaster?.pid else { return status }
-        if running.isPrimary { (hasDiverged, rejectedArchive) = (nil, nil) }
+        if running.isPrimary { (hasDiverged, fork, rejectedArchive) = (nil, nil, nil) }
         if pid == releasedPID || pid == examinedPID && hasDiverged == true { return status }
         let (files, time) = (ServerFiles(base.instance.settings), base.time)
         let isPending = await offPool(by: deadline, time: time) { Self.isPending(in: files) }

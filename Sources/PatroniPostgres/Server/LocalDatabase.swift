@@ -33,7 +33,7 @@ package struct LocalDatabase: Sendable {
         let synchronous = SynchronousCommitManager(base)
         let slots = SlotManager(base, controller: postmaster, verifier: slotVerifier)
         let rewinder = Rewinder(base, controller: postmaster, lostWAL: lostWAL, formerPrimary: formerPrimary)
-        let archiver = ArchiveManager(base)
+        let archiver = ArchiveManager(base, formerPrimary: formerPrimary)
         let monitor = ServerMonitor(
             base, apiReader: apiReader, controller: postmaster, configuration: configuration, restarts: restarts,
             promotion: promotion, slots: slots, rewinder: rewinder, archiver: archiver, upgrade: upgrader,
