@@ -147,9 +147,8 @@ final class ShutdownCoordinator {
         let earlyHandover = PendingValue<LSN>()
         var hasFinalLSN = false
         var isDCSUnresponsive = false
-        var monitoring: Task<Bool, Never>?
-        var fencing: Task<Void, Never>?
-        defer { monitoring?.cancel() }
+        var supervision: (monitoring: Task<Bool, Never>, fencing: Task<Void, Never>)?
+        defer { supervision?.monitoring.cancel() }
         while true {
             let step = shutdown.nextStep()
             let start = now
@@ -163,10 +162,7 @@ final class ShutdownCoordinator {
                     await citusWorker.pauseClients()
                 }
                 beginFastShutdown(after: observation, reportingTo: stopResult)
-                if wasLeader {
-                    monitoring = superviseLeaderShutdown(stopResult, earlyHandover)
-                    fencing = fence.start(stopResult, notBefore: now)
-                }
+                if wasLeader { supervision = superviseLeaderShutdown(stopResult, earlyHandover) }
                 event = .stopRequested
             case .waitForCheckpointOrExit(let timeout):
                 event = await waitForShutdownCheckpointOrExit(
@@ -174,17 +170,15 @@ final class ShutdownCoordinator {
                 switch event {
                 case .checkpointWritten, .successorHasAllWAL:
                     hasFinalLSN = true
-                    // An exiting postmaster has no children that would show the fence that it cannot commit.
-                    if case .checkpointWritten = event { fencing?.cancel() }
+                    supervision?.fencing.cancel()
                     recordEndOfWrites(isExitingLeader: wasLeader && observation.isAgentShuttingDown)
                 case .serverStopped:
-                    monitoring?.cancel()
-                    if await monitoring?.value == true { return .stopped }
+                    supervision?.monitoring.cancel()
+                    if await supervision?.monitoring.value == true { return .stopped }
                 default: break
                 }
             case .queryPeerLSNs(let members):
-                let statuses = await peers.status(of: members, by: now + .seconds(2))
-                event = .peerStatusesReceived(statuses, at: now)
+                event = await .peerStatusesReceived(peers.status(of: members, by: now + .seconds(2)), at: now)
             case .waitBeforeQuery(let delay):
                 await sleepEvenIfCancelled(for: delay)
                 event = .timedOut
@@ -239,10 +233,11 @@ final class ShutdownCoordinator {
         if !isDCSUnresponsive { await publishStatus() }
     }
 
-    /// Returns the task of ``StalledShutdownMonitor/start(isolation:)``.
+    /// Returns the tasks of ``StalledShutdownMonitor`` and ``ShutdownFence``. Cancel the second one at the end of the writes,
+    /// because an exiting postmaster has no children that would show the fence that it cannot commit.
     private func superviseLeaderShutdown(
         _ result: StopResult, _ earlyHandover: PendingValue<LSN>, isolation: isolated any Actor = #isolation
-    ) -> Task<Bool, Never> {
+    ) -> (monitoring: Task<Bool, Never>, fencing: Task<Void, Never>) {
         let monitoring = stalledShutdown.start()
         Task {
             guard let end = await stalledShutdown.waitForEarlyHandover(during: result, isolation: isolation) else {
@@ -252,7 +247,7 @@ final class ShutdownCoordinator {
         }
         // A killed process does not exit while it is blocked on storage.
         Task { if await monitoring.value { result.resolve(.success(())) } }
-        return monitoring
+        return (monitoring, fence.start(result, notBefore: now))
     }
 
     private func publishStatus(isolation: isolated any Actor = #isolation) async {

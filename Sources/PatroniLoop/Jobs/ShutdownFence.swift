@@ -51,7 +51,7 @@ final class ShutdownFence {
     }
 
     /// Supervises a fast shutdown until it can no longer commit. No session is suspended before `graceEnd`. Cancel the
-    /// task only if the shutdown checkpoint has been written.
+    /// task only if PostgreSQL is known to be past its last commit.
     func start(_ result: StopResult, notBefore graceEnd: Moment, isolation: isolated any Actor = #isolation)
         -> Task<Void, Never>
     {

@@ -25,7 +25,7 @@ extension SimulationWorld {
         guard members[index].isReservedForClone, !plan.keepsClonedHostRunning else { return false }
         let original = members[members[index].configurationOwnerIndex]
         return original.agentProcess?.lease.isValid(at: original.clock.localTime(atGlobal: now)) != true
-            && !postgresServers.acceptsWrites(on: ServerID(original.index))
+            && (original.isSuspended || !postgresServers.acceptsWrites(on: ServerID(original.index)))
     }
 
     /// Powers off the cloned host when the fault ends or the original host loses the leader lock. Letting the clone

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart ebdd8858d6909a01
+# Rendered by scripts/render-charts from chart 6a22bea87de082fd
 ---
 # Source: patroni/templates/pgbouncer.yaml
 apiVersion: networking.k8s.io/v1
@@ -26,7 +26,6 @@ spec:
     - {port: 8009, protocol: TCP}
   - ports:
     - {port: 6432, protocol: TCP}
-
 ---
 # Source: patroni/templates/policies.yaml
 apiVersion: networking.k8s.io/v1
@@ -61,7 +60,6 @@ spec:
   - ports:
     - {port: 5432, protocol: TCP}
     - {port: 6432, protocol: TCP}
-
 ---
 # Source: patroni/templates/pgbouncer.yaml
 apiVersion: "policy/v1"
@@ -182,6 +180,7 @@ stringData:
           - demo-0
           - demo-1
           - demo-2
+        sealed_failover_silence: 2
         synchronous_mode: quorum
     postgresql:
       pg_hba_admits_members: true
@@ -226,8 +225,7 @@ stringData:
     {}
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
-  dcs.json: "{\"failsafe_mode\":true,\"helm_chart\":{\"defaults\":{\"postgresql\":{\"max_slot_wal_keep_percent\":25,\"pg_hba\":[\"local all all peer\",\"host all all all scram-sha-256\",\"host replication standby all scram-sha-256\"],\"use_pg_rewind\":true},\"synchronous_mode\":\"quorum\"},\"members\":[\"demo-0\",\"demo-1\",\"demo-2\"]}}"
-
+  dcs.json: "{\"failsafe_mode\":true,\"helm_chart\":{\"defaults\":{\"postgresql\":{\"max_slot_wal_keep_percent\":25,\"pg_hba\":[\"local all all peer\",\"host all all all scram-sha-256\",\"host replication standby all scram-sha-256\"],\"use_pg_rewind\":true},\"sealed_failover_silence\":2,\"synchronous_mode\":\"quorum\"},\"members\":[\"demo-0\",\"demo-1\",\"demo-2\"]}}"
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -277,7 +275,6 @@ subjects:
 - kind: ServiceAccount
   name: "demo"
   namespace: "databases"
-
 ---
 # Source: patroni/templates/pgbouncer.yaml
 # Every PgBouncer routes clients to the primary. Only readiness removes the PgBouncer of a failed node from this Service.
@@ -398,7 +395,6 @@ spec:
     port: 8008
     targetPort: 8008
     protocol: TCP
-
 ---
 # Source: patroni/templates/pgbouncer.yaml
 apiVersion: apps/v1
@@ -786,7 +782,6 @@ spec:
       resources:
         requests:
           storage: "5Gi"
-
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -794,7 +789,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: 'demo-dcs-9dc13257'
+  name: 'demo-dcs-640f73f3'
   labels:
     application: patroni
     cluster-name: "demo"
@@ -808,7 +803,7 @@ spec:
         app.kubernetes.io/name: patroni-dcs
         patroni/client-of: "demo"
       annotations:
-        patroni/dcs: "3e7483a0299342d9"
+        patroni/dcs: "c711201918dd8218"
     spec:
       restartPolicy: OnFailure
       serviceAccountName: "demo"
@@ -865,7 +860,6 @@ spec:
       - name: settings
         secret:
           secretName: 'demo-settings'
-
 ---
 # Source: patroni/templates/databases.yaml
 # Applies `roles` and `databases` at every upgrade or sync, because a password in an existingSecret might have changed. Jobs are
@@ -937,7 +931,6 @@ spec:
           requests:
             cpu: 10m
             memory: 64Mi
-
 ---
 # Source: patroni/templates/switch-labels.yaml
 # Completes a change of the role label (see _labels.tpl). A rollback or an offline rendering cannot detect a change, so the Job always

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart ebdd8858d6909a01
+# Rendered by scripts/render-charts from chart 6a22bea87de082fd
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -17,7 +17,6 @@ spec:
     matchLabels:
       application: patroni
       cluster-name: "demo"
-
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1
@@ -63,7 +62,6 @@ stringData:
 
     [databases.demo]
     pg1-path=/home/postgres/pgdata/pgroot/data
-
 ---
 # Source: patroni/templates/settings.yaml
 # The *.yml files of this Secret override the image's configuration, in alphabetical order. An unused file is empty,
@@ -104,6 +102,7 @@ stringData:
           - demo-0
           - demo-1
           - demo-2
+        sealed_failover_silence: 2
         synchronous_mode: quorum
     restapi:
       certfile: /etc/certificates/tls.crt
@@ -138,8 +137,7 @@ stringData:
     {}
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
-  dcs.json: "{\"backup\":{\"full_every_days\":7,\"hour\":1,\"interval_hours\":24,\"keep_days\":7,\"stanza\":\"databases.demo\"},\"failsafe_mode\":true,\"helm_chart\":{\"defaults\":{\"postgresql\":{\"max_slot_wal_keep_percent\":25,\"pg_hba\":[\"local all all peer\",\"host all all all scram-sha-256\",\"host replication standby all scram-sha-256\"],\"use_pg_rewind\":true},\"synchronous_mode\":\"quorum\"},\"members\":[\"demo-0\",\"demo-1\",\"demo-2\"]}}"
-
+  dcs.json: "{\"backup\":{\"full_every_days\":7,\"hour\":1,\"interval_hours\":24,\"keep_days\":7,\"stanza\":\"databases.demo\"},\"failsafe_mode\":true,\"helm_chart\":{\"defaults\":{\"postgresql\":{\"max_slot_wal_keep_percent\":25,\"pg_hba\":[\"local all all peer\",\"host all all all scram-sha-256\",\"host replication standby all scram-sha-256\"],\"use_pg_rewind\":true},\"sealed_failover_silence\":2,\"synchronous_mode\":\"quorum\"},\"members\":[\"demo-0\",\"demo-1\",\"demo-2\"]}}"
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -182,7 +180,6 @@ subjects:
 - kind: ServiceAccount
   name: "demo"
   namespace: "databases"
-
 ---
 # Source: patroni/templates/services.yaml
 # Routes clients to the primary.
@@ -261,7 +258,6 @@ spec:
     port: 8008
     targetPort: 8008
     protocol: TCP
-
 ---
 # Source: patroni/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -597,7 +593,6 @@ spec:
       resources:
         requests:
           storage: "5Gi"
-
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -605,7 +600,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: 'demo-dcs-4895e67b'
+  name: 'demo-dcs-adda75a8'
   labels:
     application: patroni
     cluster-name: "demo"
@@ -619,7 +614,7 @@ spec:
         app.kubernetes.io/name: patroni-dcs
         patroni/client-of: "demo"
       annotations:
-        patroni/dcs: "685b2c3f130adce8"
+        patroni/dcs: "f6205b748ee7ca40"
     spec:
       restartPolicy: OnFailure
       serviceAccountName: "demo"
@@ -682,7 +677,6 @@ spec:
       - name: settings
         secret:
           secretName: 'demo-settings'
-
 ---
 # Source: patroni/templates/switch-labels.yaml
 # Completes a change of the role label (see _labels.tpl). A rollback or an offline rendering cannot detect a change, so the Job always

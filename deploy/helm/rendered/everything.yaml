@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart ebdd8858d6909a01
+# Rendered by scripts/render-charts from chart 6a22bea87de082fd
 ---
 # Source: patroni/templates/policies.yaml
 apiVersion: networking.k8s.io/v1
@@ -33,7 +33,6 @@ spec:
   - ports:
     - {port: 5432, protocol: TCP}
     - {port: 6432, protocol: TCP}
-
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -76,6 +75,7 @@ stringData:
         postgresql:
           pg_hba:
           - host all all all md5
+        sealed_failover_silence: 2
         standby_cluster:
           host: other.example.org
         synchronous_mode: quorum
@@ -156,7 +156,6 @@ stringData:
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
   dcs.json: "{\"helm_chart\":{\"applied\":{},\"members\":null}}"
-
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -208,7 +207,6 @@ subjects:
 - kind: ServiceAccount
   name: "db"
   namespace: "databases"
-
 ---
 # Source: patroni/templates/pgbouncer.yaml
 # Every PgBouncer routes clients to the primary. Only readiness removes the PgBouncer of a failed node from this Service.
@@ -251,7 +249,6 @@ spec:
     cluster-name: "batman"
   ports:
   - {port: 6432, targetPort: pgbouncer, protocol: TCP}
-
 ---
 # Source: patroni/templates/services.yaml
 # Routes clients to the primary.
@@ -341,7 +338,6 @@ metadata:
     helm.sh/resource-policy: keep
 spec:
   clusterIP: None
-
 ---
 # Source: patroni/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -716,7 +712,6 @@ spec:
       resources:
         requests:
           storage: "100Gi"
-
 ---
 # Source: patroni/templates/switch-labels.yaml
 # Completes a change of the role label (see _labels.tpl). A rollback or an offline rendering cannot detect a change, so the Job always
@@ -784,7 +779,6 @@ spec:
           requests:
             cpu: 10m
             memory: 64Mi
-
 ---
 # Source: patroni/templates/tls.yaml
 apiVersion: cert-manager.io/v1
@@ -819,7 +813,6 @@ spec:
   issuerRef:
     name: "company"
     kind: "ClusterIssuer"
-
 ---
 # Source: patroni/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1

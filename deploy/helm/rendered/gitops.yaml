@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart ebdd8858d6909a01
+# Rendered by scripts/render-charts from chart 6a22bea87de082fd
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -17,7 +17,6 @@ spec:
     matchLabels:
       application: patroni
       cluster-name: "demo"
-
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1
@@ -63,6 +62,7 @@ stringData:
         postgresql:
           parameters:
             log_min_duration_statement: 500
+        sealed_failover_silence: 2
         synchronous_mode: quorum
     restapi:
       certfile: /etc/certificates/tls.crt
@@ -89,8 +89,7 @@ stringData:
     {}
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
-  dcs.json: "{\"failsafe_mode\":true,\"helm_chart\":{\"defaults\":{\"postgresql\":{\"max_slot_wal_keep_percent\":25,\"pg_hba\":[\"local all all peer\",\"host all all all scram-sha-256\",\"host replication standby all scram-sha-256\"],\"use_pg_rewind\":true},\"synchronous_mode\":\"quorum\"},\"members\":[\"demo-0\",\"demo-1\",\"demo-2\"]},\"postgresql\":{\"parameters\":{\"log_min_duration_statement\":500}}}"
-
+  dcs.json: "{\"failsafe_mode\":true,\"helm_chart\":{\"defaults\":{\"postgresql\":{\"max_slot_wal_keep_percent\":25,\"pg_hba\":[\"local all all peer\",\"host all all all scram-sha-256\",\"host replication standby all scram-sha-256\"],\"use_pg_rewind\":true},\"sealed_failover_silence\":2,\"synchronous_mode\":\"quorum\"},\"members\":[\"demo-0\",\"demo-1\",\"demo-2\"]},\"postgresql\":{\"parameters\":{\"log_min_duration_statement\":500}}}"
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -133,7 +132,6 @@ subjects:
 - kind: ServiceAccount
   name: "demo"
   namespace: "databases"
-
 ---
 # Source: patroni/templates/services.yaml
 # Routes clients to the primary.
@@ -212,7 +210,6 @@ spec:
     port: 8008
     targetPort: 8008
     protocol: TCP
-
 ---
 # Source: patroni/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -473,7 +470,6 @@ spec:
       resources:
         requests:
           storage: "5Gi"
-
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -481,7 +477,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: 'demo-dcs-8f14f64a'
+  name: 'demo-dcs-6db39d3f'
   labels:
     application: patroni
     cluster-name: "demo"
@@ -495,7 +491,7 @@ spec:
         app.kubernetes.io/name: patroni-dcs
         patroni/client-of: "demo"
       annotations:
-        patroni/dcs: "e9c30f7995f1b13b"
+        patroni/dcs: "6953528e4d66172e"
     spec:
       restartPolicy: OnFailure
       serviceAccountName: "demo"
@@ -558,7 +554,6 @@ spec:
       - name: settings
         secret:
           secretName: 'demo-settings'
-
 ---
 # Source: patroni/templates/switch-labels.yaml
 # Completes a change of the role label (see _labels.tpl). A rollback or an offline rendering cannot detect a change, so the Job always

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart ebdd8858d6909a01
+# Rendered by scripts/render-charts from chart 6a22bea87de082fd
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1
@@ -29,7 +29,6 @@ stringData:
   superuser-password: "postgres"
   replication-password: "postgres"
   restapi-password: "postgres"
-
 ---
 # Source: patroni/templates/settings.yaml
 # The *.yml files of this Secret override the image's configuration, in alphabetical order. An unused file is empty,
@@ -51,6 +50,7 @@ stringData:
     bootstrap:
       dcs:
         failsafe_mode: true
+        sealed_failover_silence: 2
         synchronous_mode: quorum
     postgresql:
       pg_hba_admits_members: true
@@ -63,7 +63,6 @@ stringData:
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
   dcs.json: "{\"helm_chart\":{\"applied\":{},\"members\":null}}"
-
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -106,7 +105,6 @@ subjects:
 - kind: ServiceAccount
   name: "demo"
   namespace: "databases"
-
 ---
 # Source: patroni/templates/services.yaml
 # Routes clients to the primary.
@@ -185,7 +183,6 @@ spec:
     port: 8008
     targetPort: 8008
     protocol: TCP
-
 ---
 # Source: patroni/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -429,7 +426,6 @@ spec:
       - name: settings
         secret:
           secretName: 'demo-settings'
-
 ---
 # Source: patroni/templates/switch-labels.yaml
 # Completes a change of the role label (see _labels.tpl). A rollback or an offline rendering cannot detect a change, so the Job always

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart ebdd8858d6909a01
+# Rendered by scripts/render-charts from chart 6a22bea87de082fd
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -17,7 +17,6 @@ spec:
     matchLabels:
       application: patroni
       cluster-name: "no"
-
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1
@@ -57,7 +56,6 @@ stringData:
 
     [databases.no]
     pg1-path=/home/postgres/pgdata/pgroot/data
-
 ---
 # Source: patroni/templates/settings.yaml
 # The *.yml files of this Secret override the image's configuration, in alphabetical order. An unused file is empty,
@@ -98,6 +96,7 @@ stringData:
           - no-0
           - no-1
           - no-2
+        sealed_failover_silence: 2
         synchronous_mode: quorum
     restapi:
       certfile: /etc/certificates/tls.crt
@@ -170,8 +169,7 @@ stringData:
     {}
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
-  dcs.json: "{\"backup\":{\"full_every_days\":7,\"hour\":1,\"interval_hours\":24,\"keep_days\":7,\"stanza\":\"databases.no\"},\"failsafe_mode\":true,\"helm_chart\":{\"defaults\":{\"postgresql\":{\"max_slot_wal_keep_percent\":25,\"pg_hba\":[\"local all all peer\",\"host all all all scram-sha-256\",\"host replication standby all scram-sha-256\"],\"use_pg_rewind\":true},\"synchronous_mode\":\"quorum\"},\"members\":[\"no-0\",\"no-1\",\"no-2\"]}}"
-
+  dcs.json: "{\"backup\":{\"full_every_days\":7,\"hour\":1,\"interval_hours\":24,\"keep_days\":7,\"stanza\":\"databases.no\"},\"failsafe_mode\":true,\"helm_chart\":{\"defaults\":{\"postgresql\":{\"max_slot_wal_keep_percent\":25,\"pg_hba\":[\"local all all peer\",\"host all all all scram-sha-256\",\"host replication standby all scram-sha-256\"],\"use_pg_rewind\":true},\"sealed_failover_silence\":2,\"synchronous_mode\":\"quorum\"},\"members\":[\"no-0\",\"no-1\",\"no-2\"]}}"
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -214,7 +212,6 @@ subjects:
 - kind: ServiceAccount
   name: "no"
   namespace: "databases"
-
 ---
 # Source: patroni/templates/pgbouncer.yaml
 # Every PgBouncer routes clients to the primary. Only readiness removes the PgBouncer of a failed node from this Service.
@@ -255,7 +252,6 @@ spec:
     cluster-name: "no"
   ports:
   - {port: 6432, targetPort: pgbouncer, protocol: TCP}
-
 ---
 # Source: patroni/templates/services.yaml
 # Routes clients to the primary.
@@ -334,7 +330,6 @@ spec:
     port: 8008
     targetPort: 8008
     protocol: TCP
-
 ---
 # Source: patroni/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -716,7 +711,6 @@ spec:
       resources:
         requests:
           storage: "5Gi"
-
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -724,7 +718,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: 'no-dcs-f55298db'
+  name: 'no-dcs-f855e4b1'
   labels:
     application: patroni
     cluster-name: "no"
@@ -738,7 +732,7 @@ spec:
         app.kubernetes.io/name: patroni-dcs
         patroni/client-of: "no"
       annotations:
-        patroni/dcs: "aea0e0a5642605ec"
+        patroni/dcs: "793d5bc7f0185151"
     spec:
       restartPolicy: OnFailure
       serviceAccountName: "no"
@@ -801,7 +795,6 @@ spec:
       - name: settings
         secret:
           secretName: 'no-settings'
-
 ---
 # Source: patroni/templates/switch-labels.yaml
 # Completes a change of the role label (see _labels.tpl). A rollback or an offline rendering cannot detect a change, so the Job always

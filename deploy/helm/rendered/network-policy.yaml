@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart ebdd8858d6909a01
+# Rendered by scripts/render-charts from chart 6a22bea87de082fd
 ---
 # Source: patroni/templates/policies.yaml
 apiVersion: networking.k8s.io/v1
@@ -41,7 +41,6 @@ spec:
     - namespaceSelector:
         matchLabels:
           kubernetes.io/metadata.name: monitoring
-
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -99,6 +98,7 @@ stringData:
           - demo-0
           - demo-1
           - demo-2
+        sealed_failover_silence: 2
         synchronous_mode: quorum
     restapi:
       certfile: /etc/certificates/tls.crt
@@ -125,8 +125,7 @@ stringData:
     {}
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
-  dcs.json: "{\"failsafe_mode\":true,\"helm_chart\":{\"defaults\":{\"postgresql\":{\"max_slot_wal_keep_percent\":25,\"pg_hba\":[\"local all all peer\",\"host all all all scram-sha-256\",\"host replication standby all scram-sha-256\"],\"use_pg_rewind\":true},\"synchronous_mode\":\"quorum\"},\"members\":[\"demo-0\",\"demo-1\",\"demo-2\"]}}"
-
+  dcs.json: "{\"failsafe_mode\":true,\"helm_chart\":{\"defaults\":{\"postgresql\":{\"max_slot_wal_keep_percent\":25,\"pg_hba\":[\"local all all peer\",\"host all all all scram-sha-256\",\"host replication standby all scram-sha-256\"],\"use_pg_rewind\":true},\"sealed_failover_silence\":2,\"synchronous_mode\":\"quorum\"},\"members\":[\"demo-0\",\"demo-1\",\"demo-2\"]}}"
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -169,7 +168,6 @@ subjects:
 - kind: ServiceAccount
   name: "demo"
   namespace: "databases"
-
 ---
 # Source: patroni/templates/services.yaml
 # Routes clients to the primary.
@@ -248,7 +246,6 @@ spec:
     port: 8008
     targetPort: 8008
     protocol: TCP
-
 ---
 # Source: patroni/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -509,7 +506,6 @@ spec:
       resources:
         requests:
           storage: "5Gi"
-
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -517,7 +513,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: 'demo-dcs-863e6bbb'
+  name: 'demo-dcs-de4337d6'
   labels:
     application: patroni
     cluster-name: "demo"
@@ -531,7 +527,7 @@ spec:
         app.kubernetes.io/name: patroni-dcs
         patroni/client-of: "demo"
       annotations:
-        patroni/dcs: "3e7483a0299342d9"
+        patroni/dcs: "c711201918dd8218"
     spec:
       restartPolicy: OnFailure
       serviceAccountName: "demo"
@@ -594,7 +590,6 @@ spec:
       - name: settings
         secret:
           secretName: 'demo-settings'
-
 ---
 # Source: patroni/templates/switch-labels.yaml
 # Completes a change of the role label (see _labels.tpl). A rollback or an offline rendering cannot detect a change, so the Job always

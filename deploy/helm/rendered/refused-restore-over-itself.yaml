@@ -1,2 +1,2 @@
-# Rendered by scripts/render-charts from chart ebdd8858d6909a01
+# Rendered by scripts/render-charts from chart 6a22bea87de082fd
 # Refused: a restored cluster cannot archive to the stanza that it is restored from. Install it under another name, or set backups.stanza

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart ebdd8858d6909a01
+# Rendered by scripts/render-charts from chart 6a22bea87de082fd
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -17,7 +17,6 @@ spec:
     matchLabels:
       application: patroni
       cluster-name: "tenant-a"
-
 ---
 # Source: patroni/templates/settings.yaml
 # The *.yml files of this Secret override the image's configuration, in alphabetical order. An unused file is empty,
@@ -46,6 +45,7 @@ stringData:
           - tenant-a-0
           - tenant-a-1
           - tenant-a-2
+        sealed_failover_silence: 2
         synchronous_mode: quorum
     restapi:
       certfile: /etc/certificates/tls.crt
@@ -72,8 +72,7 @@ stringData:
     {}
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
-  dcs.json: "{\"failsafe_mode\":true,\"helm_chart\":{\"defaults\":{\"postgresql\":{\"max_slot_wal_keep_percent\":25,\"pg_hba\":[\"local all all peer\",\"host all all all scram-sha-256\",\"host replication standby all scram-sha-256\"],\"use_pg_rewind\":true},\"synchronous_mode\":\"quorum\"},\"members\":[\"tenant-a-0\",\"tenant-a-1\",\"tenant-a-2\"]}}"
-
+  dcs.json: "{\"failsafe_mode\":true,\"helm_chart\":{\"defaults\":{\"postgresql\":{\"max_slot_wal_keep_percent\":25,\"pg_hba\":[\"local all all peer\",\"host all all all scram-sha-256\",\"host replication standby all scram-sha-256\"],\"use_pg_rewind\":true},\"sealed_failover_silence\":2,\"synchronous_mode\":\"quorum\"},\"members\":[\"tenant-a-0\",\"tenant-a-1\",\"tenant-a-2\"]}}"
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -116,7 +115,6 @@ subjects:
 - kind: ServiceAccount
   name: "databases"
   namespace: "databases"
-
 ---
 # Source: patroni/templates/services.yaml
 # Routes clients to the primary.
@@ -195,7 +193,6 @@ spec:
     port: 8008
     targetPort: 8008
     protocol: TCP
-
 ---
 # Source: patroni/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -456,7 +453,6 @@ spec:
       resources:
         requests:
           storage: "1Gi"
-
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -464,7 +460,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: 'tenant-a-dcs-eafe5c02'
+  name: 'tenant-a-dcs-c1ef0f38'
   labels:
     application: patroni
     cluster-name: "tenant-a"
@@ -478,7 +474,7 @@ spec:
         app.kubernetes.io/name: patroni-dcs
         patroni/client-of: "tenant-a"
       annotations:
-        patroni/dcs: "843b010fa468badd"
+        patroni/dcs: "53c89418d90983dd"
     spec:
       restartPolicy: OnFailure
       serviceAccountName: "databases"
@@ -541,7 +537,6 @@ spec:
       - name: settings
         secret:
           secretName: 'tenant-a-settings'
-
 ---
 # Source: patroni/templates/switch-labels.yaml
 # Completes a change of the role label (see _labels.tpl). A rollback or an offline rendering cannot detect a change, so the Job always
