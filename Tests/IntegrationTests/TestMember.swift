@@ -85,6 +85,11 @@ final class TestMember: Sendable {
         return Int32(result.text)
     }
 
+    /// Whether the postmaster exists, and has received SIGSTOP.
+    func isPostmasterSuspended() async -> Bool {
+        await postmasterPID().flatMap(ProcessTable.entry)?.isSuspended == true
+    }
+
     func killPostmaster(_ signal: Int32 = SIGKILL) async throws {
         guard let pid = await postmasterPID() else { throw Missing(what: "postmaster of \(name)") }
         kill(pid, signal)

@@ -24,16 +24,37 @@ extension IntegrationTests {
                 let began = ContinuousClock.now
                 let last = try #require(await writer.value)
                 #expect(last < began, "\(old.name) still took a write when \(new.name) had begun to")
-                #expect(await old.postmasterPID() == nil)
+                #expect(fate == .frozen ? await old.isPostmasterSuspended() : await old.postmasterPID() == nil)
 
                 switch fate {
                 case .frozen: old.agent?.send(SIGCONT)
                 case .killed: try old.start()
                 }
                 try await cluster.waitForStreaming(old, within: .seconds(60))
+                guard fate == .killed else {
+                    return #expect(await old.logged("the agent was frozen until the deadline of the fencer"))
+                }
                 #expect(await old.logged("the fencer killed PostgreSQL"))
                 let why = try await old.control("why \(cluster.scope) \(old.name)").output
                 #expect(why.contains("the fencer killed PostgreSQL"), "\(why)")
+            }
+        }
+
+        @Test func `a primary whose agent returns before a promotion keeps running`() async throws {
+            let lab = try await Lab.shared.value
+            try await TestCluster.with(.etcd3, members: [lab.ours, lab.ours]) { cluster in
+                let leader = try await cluster.waitForLeader()
+                try await leader.sql("CREATE UNLOGGED TABLE sessions AS SELECT 1")
+                let pid = await leader.postmasterPID()
+                for member in cluster.members { member.agent?.send(SIGSTOP) }
+                try await eventually("the expiry of the lock", within: .seconds(60)) {
+                    try await cluster.key("leader") == ""
+                }
+                #expect(await leader.isPostmasterSuspended())
+                for member in [leader] + cluster.members { member.agent?.send(SIGCONT) }
+                #expect(try await cluster.waitForLeader() === leader)
+                #expect(try await leader.sql("SELECT count(*) FROM sessions") == "1")
+                #expect(await leader.postmasterPID() == pid)
             }
         }
 
@@ -74,12 +95,12 @@ extension IntegrationTests {
                 try await cluster.write("INSERT INTO away VALUES ('before')")
                 old.agent?.send(SIGSTOP)
                 let new = try await cluster.waitForLeader(otherThan: old, within: .seconds(60))
-                #expect(await old.postmasterPID() == nil)
+                #expect(await old.isPostmasterSuspended())
                 #expect(await new.logged("without waiting for the lock of the unreachable leader to expire"))
 
                 old.agent?.send(SIGCONT)
                 try await cluster.waitForStreaming(old, within: .seconds(60))
-                #expect(await old.logged("the fencer killed PostgreSQL"))
+                #expect(await old.logged("the agent was frozen until the deadline of the fencer"))
                 try await Self.switchOff(cluster, by: new)
             }
         }

@@ -279,7 +279,7 @@ import Testing
             var cluster = threeMembers()
             cluster.sync = SyncState(leader: "p0", quorum: 0, standbys: ["p1"])
             for index in cluster.members.indices {
-                cluster.members[index].sealedFailoverStatus = SealedFailoverStatus()
+                (cluster.members[index].sealedFailoverStatus, cluster.members[index].position) = (.init(), LSN(100))
             }
             $0.cluster = cluster
             $0.sealedFailoverCounts.takeovers = 3

@@ -65,7 +65,9 @@ import Testing
     @Test func `what keeps the next failover from being one of seconds is told`() async throws {
         var cluster = threeMembers()
         cluster.sync = SyncState(leader: "p0", quorum: 1, standbys: ["p1", "p2"], version: KeyVersion(5))
-        for index in cluster.members.indices { cluster.members[index].sealedFailoverStatus = SealedFailoverStatus() }
+        for index in cluster.members.indices {
+            (cluster.members[index].sealedFailoverStatus, cluster.members[index].position) = (.init(), LSN(100))
+        }
         let all = cluster
         func told(_ change: @escaping (inout StatusSnapshot) -> Void) async throws -> JSON? {
             var found: JSON?
@@ -80,6 +82,10 @@ import Testing
             return found
         }
         #expect(try await told { _ in } == ["possible": true, "obstacle": .null])
+        let tagged = try await told { snapshot in
+            for index in 1...2 { snapshot.cluster?.members[index].tags.values["nofailover"] = true }
+        }
+        #expect(tagged?["obstacle"] == "no replica would win the election")
         let patroni = try await told { $0.cluster?.members[2].sealedFailoverStatus = nil }
         #expect(patroni?["possible"] == false)
         #expect(patroni?["obstacle"]?.string?.hasPrefix("p2 does not support sealed failover") == true)

@@ -339,6 +339,7 @@ import Testing
         try await withFailover(losesCommit: true) {
             $0.lostWAL.maximumTotalSize = hasOptedOut ? 0 : 1000
         } _: { crashed, leader in
+            try await leader.value("CHECKPOINT")
             let outcome = await (try crashed.database()).server.rewinder.rewind(from: member(leader))
             if hasOptedOut { return #expect(outcome == .rewound) }
             guard case .refused(let reason) = outcome else { return #expect(outcome == .refused("")) }
@@ -353,6 +354,7 @@ import Testing
         try await withFailover(losesCommit: true) {
             $0.lostWAL.directory = obstacle.appending("file/lost")
         } _: { crashed, leader in
+            try await leader.value("CHECKPOINT")
             let server = try await crashed.database().server
             #expect(await server.rewinder.rewind(from: member(leader)) != .rewound)
             #expect(await server.lostWAL.preserveLostWAL(comparedWith: .member(member(leader))) != nil)

@@ -74,6 +74,10 @@ import Testing
             }
             await postmaster.suspend()
             let monitor = LivenessMonitor(time: time)
+            // No sample can finish before this deadline.
+            #expect(
+                await monitor.checkLiveness(postmaster, by: time.now) { _ in false } == .unknown(lastSignOfLife: nil))
+            _ = await monitor.checkLiveness(postmaster, by: soon()) { _ in false }
             for _ in 0..<3 {
                 #expect(await monitor.checkLiveness(postmaster, by: soon()) { _ in false } == .noSignOfLife)
             }

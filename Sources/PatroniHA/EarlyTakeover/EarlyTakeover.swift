@@ -25,10 +25,9 @@ struct EarlyTakeover: Sendable {
     let standbys: [Candidate]
     let settings: ClusterSettings
 
-    /// Returns why the candidate does not replace the primary now, or nil if both proofs hold.
+    /// Returns why a candidate against which the election has no objection does not replace the primary now, or nil.
     func obstacle(to candidate: Candidate) -> Reason? {
         guard primary == .stoppedServing else { return .primaryMightBeServing }
-        if let reason = election.reason(against: candidate) { return reason }
         // A promotion waits for the replay anyway, and the primary might return meanwhile.
         guard hasReplayedItsWAL(candidate) else { return .replayingBeforeTakeover }
         let needsStandby = settings.isSynchronous && settings.isSynchronousModeStrict
@@ -37,7 +36,9 @@ struct EarlyTakeover: Sendable {
     }
 
     /// The winner of the election, if it replaces the primary now.
-    var successor: Candidate? { election.ranking.first.flatMap { obstacle(to: $0) == nil ? $0 : nil } }
+    var successor: Candidate? {
+        election.winner.flatMap { election[$0] }.flatMap { obstacle(to: $0) == nil ? $0 : nil }
+    }
 
     private func hasReplayedItsWAL(_ replica: Candidate) -> Bool {
         let end = replica.lastRecord?.end ?? replica.lsn

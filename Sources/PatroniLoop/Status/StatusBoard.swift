@@ -63,12 +63,12 @@ final class StatusBoard {
     private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
 
-    /// Replaces the snapshot. Components call this method after every change that a health check must reflect immediately.
     func recordSuspension(isAwaitingLease: Bool) {
         isSuspendedWithoutLease = isAwaitingLease
         publishSnapshot()
     }
 
+    /// Replaces the snapshot. Components call this method after every change that a health check must reflect immediately.
     func publishSnapshot() {
         var snapshot = snapshot
         let awaitsPromotion = snapshot.role == .replica && snapshot.isLeader(at: postgres.observedAt)

@@ -254,7 +254,9 @@ package struct Rewind: Sendable {
     ) async -> RewindOutcome {
         // An earlier run can have left incomplete copies of the source's segments, which must not be archived.
         let isFirstRun: Bool
-        do { isFirstRun = try await marker.state() == .absent } catch { return .postponed(error.explanation) }
+        do { isFirstRun = try await marker.state() == .absent } catch {
+            return .failed(error.explanation, isFinal: true)
+        }
         if isFirstRun { await archivePendingWAL(by: deadline) }
         if let problem = await rewindSourceProblem(with: leader, by: queryDeadline) { return .postponed(problem) }
         if await needsCrashRecovery(), let problem = await recoverInSingleUserMode(by: deadline) {

@@ -83,10 +83,10 @@ extension IntegrationTests {
                 let began = ContinuousClock.now
                 let last = try #require(await writer.value)
                 #expect(last < began, "two servers took writes")
-                #expect(await old.postmasterPID() == nil)
+                #expect(await old.isPostmasterSuspended())
                 old.agent?.send(SIGCONT)
                 try await cluster.waitForStreaming(old, within: .seconds(60))
-                #expect(await old.logged("the fencer killed PostgreSQL"))
+                #expect(await old.logged("the agent was frozen until the deadline of the fencer"))
                 for member in cluster.members { try await member.stop() }
             }
             try await Janitor.release(cluster.folder)
