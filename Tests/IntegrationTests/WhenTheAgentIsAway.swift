@@ -22,9 +22,9 @@ extension IntegrationTests {
                 }
                 let new = try await cluster.waitForLeader(otherThan: old, within: .seconds(60))
                 let began = ContinuousClock.now
+                #expect(fate == .frozen ? await old.isPostmasterSuspended() : await old.postmasterPID() == nil)
                 let last = try #require(await writer.value)
                 #expect(last < began, "\(old.name) still took a write when \(new.name) had begun to")
-                #expect(fate == .frozen ? await old.isPostmasterSuspended() : await old.postmasterPID() == nil)
 
                 switch fate {
                 case .frozen: old.agent?.send(SIGCONT)

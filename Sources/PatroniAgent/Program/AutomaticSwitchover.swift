@@ -5,6 +5,7 @@ import PatroniAPI
 import PatroniAssessment
 import PatroniClusterModel
 import PatroniDiagnostics
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
@@ -52,7 +53,7 @@ struct AutomaticSwitchover: Sendable {
             let space = isLeading ? await offPool { try? FileSystemSpace.at(dataDirectory) } : nil
             if space?.hasRoomToGrow == true { forFullVolume = Schedule(retryInterval: nil) }
             await switchOver(because: space?.isFull == true ? "the data volume is full" : nil, on: &forFullVolume) {
-                await firstWithRoom(among: candidates(snapshot))
+                await successorOfFullLeader(snapshot)
             }
             await time.sleep(until: time.now + .seconds(snapshot.virtualIP == nil && space?.isFull != true ? 5 : 1))
         }
@@ -77,10 +78,15 @@ struct AutomaticSwitchover: Sendable {
             .map(\.member).sorted { $0.tags.failoverPriority > $1.tags.failoverPriority }
     }
 
-    private func firstWithRoom(among members: [Member]) async -> Member? {
-        for member in members
-        where await peers.probe(.freeSpace, on: member, by: time.now + .seconds(2))?.hasRoom == true {
-            return member
+    /// A checkpoint on a full volume crashes PostgreSQL, so the candidate must be ready for a failover that loses nothing.
+    private func successorOfFullLeader(_ snapshot: StatusSnapshot) async -> Member? {
+        guard let cluster = snapshot.cluster, let end = await backend.readPostgresStatus().status?.running?.position
+        else { return nil }
+        await time.sleep(until: time.now + .milliseconds(200))
+        let replicas = await backend.peerStatus(of: cluster.members.filter { $0.name != snapshot.name })
+        let ready = cluster.readySuccessors(among: replicas, withWALUpTo: end, snapshot.settings)
+        for member in await candidates(snapshot) where ready.contains(member.name) {
+            if await peers.probe(.freeSpace, on: member, by: time.now + .seconds(2))?.hasRoom == true { return member }
         }
         return nil
     }

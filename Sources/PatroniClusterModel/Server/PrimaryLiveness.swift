@@ -6,7 +6,7 @@ import PatroniSupport
 package enum PrimaryLiveness: Sendable, Hashable, Codable {
     /// The samples since the status query began to fail show no sign of life.
     case noSignOfLife
-    /// PostgreSQL has not responded, and no current pair of samples is complete. The agent itself might be starved.
+    /// PostgreSQL has not responded, but the agent is too starved to complete its samples, or the volume is saturated.
     case unknown(lastSignOfLife: Moment?)
     /// The most recent sign of life.
     case seen(SignOfLife, at: Moment)
@@ -26,7 +26,6 @@ package enum PrimaryLiveness: Sendable, Hashable, Codable {
 package enum SignOfLife: String, Sendable, Hashable, Codable {
     case querySucceeded = "queryAnswered"
     case walWritten
-    case volumeWriting
     case sessionsWorking
     case agentSessionWaitingForLock = "lockWait"
     case loginInProgress = "slowLogin"
@@ -37,7 +36,6 @@ package enum SignOfLife: String, Sendable, Hashable, Codable {
         switch self {
         case .querySucceeded: "a repeated status query succeeded"
         case .walWritten: "WAL is being written"
-        case .volumeWriting: "the volume on which it waits is completing writes"
         case .sessionsWorking: "client sessions are working"
         case .agentSessionWaitingForLock: "the agent's session is waiting for a lock"
         case .loginInProgress: "a login is in progress"

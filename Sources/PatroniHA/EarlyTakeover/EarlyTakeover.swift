@@ -87,6 +87,15 @@ extension Cluster {
         members.filter { leaderName != nil && $0.sealedFailoverStatus?.unreachableLeader == leaderName }
     }
 
+    /// Returns the replicas that have the WAL up to `end`, and would be ready if the primary failed now.
+    package func readySuccessors(among replicas: [PeerStatus], withWALUpTo end: LSN, _ settings: ClusterSettings)
+        -> [MemberName]
+    {
+        let takeover = EarlyTakeover(from: .stoppedServing, to: replicas, self, settings)
+        return takeover.election.afterCatchingUp.ranking.compactMap { takeover.election[$0.name] }
+            .filter { $0.lsn >= end && takeover.obstacle(to: $0) == nil }.map(\.name)
+    }
+
     /// Returns why no replica would take over early if the leader failed now, or nil. Member keys are published at
     /// different times, so their LSNs are not compared.
     func successorObstacle(_ settings: ClusterSettings) -> SealedFailoverObstacle? {

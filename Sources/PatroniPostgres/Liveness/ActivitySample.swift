@@ -41,19 +41,10 @@ extension ActivitySample {
         if walSegments.contains(where: { name, stamp in earlier.walSegments[name].map { $0 != stamp } ?? false }) {
             return .walWritten
         }
-        let pairs = processes.compactMap { pid, new -> (old: Process, new: Process)? in
-            guard let old = earlier.processes[pid], old.startTicks == new.startTicks, new.state != "T" else {
-                return nil
-            }
-            return (old, new)
-        }
         // After a storage failure, ignore working sessions and lock waits. Both can continue from memory and do not
         // prove that PostgreSQL can write.
-        let isBlockedOnStorage = pairs.contains {
-            $0.new.state == "D" && $0.new.voluntaryContextSwitches == $0.old.voluntaryContextSwitches
-        }
-        if failure == .storageFault { return nil }
-        if isBlockedOnStorage { return writtenSectors ?? 0 > earlier.writtenSectors ?? .max ? .volumeWriting : nil }
+        if failure == .storageFault || isBlockedOnStorage(since: earlier) { return nil }
+        let pairs = runningProcesses(alsoIn: earlier)
         if failure == .lockTimeout || pairs.contains(where: \.new.isLoginWaitingForLock) {
             return .agentSessionWaitingForLock
         }
@@ -61,6 +52,29 @@ extension ActivitySample {
             return .sessionsWorking
         }
         return pairs.contains(where: \.new.isAuthenticating) ? .loginInProgress : nil
+    }
+
+    /// Whether PostgreSQL waits for I/O while its volume writes at least 1 MB/s. It might wait for another volume, so this
+    /// is no sign of life.
+    func isVolumeSaturated(since earlier: ActivitySample) -> Bool {
+        guard let before = earlier.writtenSectors, let after = writtenSectors, after > before else { return false }
+        return isBlockedOnStorage(since: earlier)
+            && .microseconds((after - before) * 512) >= sampledAt - earlier.sampledAt
+    }
+
+    private func isBlockedOnStorage(since earlier: ActivitySample) -> Bool {
+        runningProcesses(alsoIn: earlier).contains {
+            $0.new.state == "D" && $0.new.voluntaryContextSwitches == $0.old.voluntaryContextSwitches
+        }
+    }
+
+    private func runningProcesses(alsoIn earlier: ActivitySample) -> [(old: Process, new: Process)] {
+        processes.compactMap { pid, new in
+            guard let old = earlier.processes[pid], old.startTicks == new.startTicks, new.state != "T" else {
+                return nil
+            }
+            return (old, new)
+        }
     }
 }
 

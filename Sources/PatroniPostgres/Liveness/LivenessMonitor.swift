@@ -19,10 +19,13 @@ actor LivenessMonitor {
         var lastSignOfLife: (sign: SignOfLife, at: Moment)?
         /// When PostgreSQL last responded from memory, which does not show that it can write.
         var respondedAt: Moment?
+        /// See ``ActivitySample/isVolumeSaturated(since:)``.
+        var saturatedAt: Moment?
 
         var liveness: PrimaryLiveness {
             if let respondedAt, lastSignOfLife.map({ respondedAt - $0.at >= evidenceLifetime }) ?? true {
-                return .respondedWithoutStorage(at: respondedAt, lastSignOfLife: lastSignOfLife?.at)
+                let progress = [lastSignOfLife?.at, saturatedAt].compactMap(\.self).max()
+                return .respondedWithoutStorage(at: respondedAt, lastSignOfLife: progress)
             }
             return lastSignOfLife.map { .seen($0.sign, at: $0.at) } ?? .noSignOfLife
         }
@@ -94,10 +97,14 @@ actor LivenessMonitor {
             outage?.lastSignOfLife = (.querySucceeded, time.now)
         } else if hasAnswered {
             outage?.respondedAt = time.now
-        } else if !isSampled || outage?.hasComparedSamples != true, outage?.respondedAt == nil {
+        } else if !isSampled || outage?.hasComparedSamples != true || wasSaturatedRecently, outage?.respondedAt == nil {
             return .unknown(lastSignOfLife: outage?.lastSignOfLife?.at)
         }
         return outage?.liveness ?? .noSignOfLife
+    }
+
+    private var wasSaturatedRecently: Bool {
+        outage?.saturatedAt.map { time.now - $0 < Self.evidenceLifetime } ?? false
     }
 
     @discardableResult
@@ -123,6 +130,7 @@ actor LivenessMonitor {
         guard let current = outage, sample.sampledAt >= current.began else { return }
         outage?.sample = sample
         outage?.hasComparedSamples = current.sample != nil
+        if current.sample.map(sample.isVolumeSaturated) == true { outage?.saturatedAt = sample.sampledAt }
         guard let earlier = current.sample, let sign = sample.signOfLife(since: earlier, failure: current.failure),
             sign != .loginInProgress || sample.sampledAt - current.began < Self.slowLoginLimit
         else { return }

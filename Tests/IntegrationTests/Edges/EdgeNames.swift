@@ -81,9 +81,9 @@ extension IntegrationTests {
                 old.agent?.send(SIGSTOP)
                 try await cluster.waitForLeader(otherThan: old, within: .seconds(60))
                 let began = ContinuousClock.now
+                #expect(await old.isPostmasterSuspended())
                 let last = try #require(await writer.value)
                 #expect(last < began, "two servers took writes")
-                #expect(await old.isPostmasterSuspended())
                 old.agent?.send(SIGCONT)
                 try await cluster.waitForStreaming(old, within: .seconds(60))
                 #expect(await old.logged("the agent was frozen until the deadline of the fencer"))
