@@ -24,7 +24,7 @@ extension ModelServer {
     func isStorageWritable(by deadline: Moment) async -> Bool { true }
     func restartWALReceiver() async -> Bool { false }
     func isShuttingDown() async -> Bool { false }
-    func isShutdownWaitingForSessions() async -> Bool { false }
+    func isShutdownWaitingForSessions(ignoringWALSenders: Bool) async -> Bool { false }
     func waitForExit() async {}
     nonisolated func limitArchiver(skipping limit: StopSupervision.ArchiverLimit) {}
     func suspendSessions() async -> Bool { false }

@@ -40,7 +40,7 @@ final class ShutdownFence {
 
     /// Takes over a shutdown whose sessions the previous agent process might have suspended.
     func adoptPreviousShutdown(isolation: isolated any Actor = #isolation) async {
-        guard await postmaster.isShutdownWaitingForSessions() else { return }
+        guard await postmaster.isShutdownWaitingForSessions(ignoringWALSenders: false) else { return }
         if areCommitsAllowed { await postmaster.resumeSessions() }
         let result = StopResult()
         Task { [postmaster] in

@@ -144,7 +144,8 @@ final class StalledShutdownMonitor {
 
     /// Whether the shutdown is waiting for sessions, a successor exists, and no WAL has reached it since the previous call.
     private func areOnlySessionsLeft(_ observation: Observation, isolation: isolated any Actor) async -> Bool {
-        guard await postmaster.isShutdownWaitingForSessions() else { return false }
+        // The title of a logical sender can look like that of a session. Senders have their own limits.
+        guard await postmaster.isShutdownWaitingForSessions(ignoringWALSenders: true) else { return false }
         let situation = await situationWithPeers(observation, isolation: isolation)
         let replicated = situation.runningReplicas.compactMap(\.server.position).max()
         return exchange(&lastReplicatedLSN, with: replicated) == replicated && situation.shouldAbandonStalledShutdown

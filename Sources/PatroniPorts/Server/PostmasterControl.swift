@@ -26,7 +26,8 @@ package protocol PostmasterControl: Sendable {
     /// Returns whether the postmaster has received a shutdown request in any mode, and is still running.
     func isShuttingDown() async -> Bool
     /// Returns whether a primary has begun its shutdown, and has not reached the shutdown checkpoint.
-    func isShutdownWaitingForSessions() async -> Bool
+    /// A WAL sender that might run SQL counts as a session, unless `ignoringWALSenders` is true.
+    func isShutdownWaitingForSessions(ignoringWALSenders: Bool) async -> Bool
     /// Returns when the running server has exited.
     func waitForExit() async
     /// Suspends the processes of a fast shutdown that could still commit. The WAL senders keep running, and the shutdown

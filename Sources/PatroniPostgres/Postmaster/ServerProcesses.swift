@@ -60,7 +60,7 @@ struct ServerProcess: Sendable, Hashable {
         return isStreaming || types.contains(where: isBackgroundProcess)
     }
 
-    fileprivate var mightCommit: Bool { !isIrrelevantToShutdown && !outlastsSessions && !isWriter }
+    var mightCommit: Bool { !isIrrelevantToShutdown && !outlastsSessions && !isWriter }
 
     /// The LSN that a WAL sender has sent, from a title such as `walsender replicator 10.0.0.7(4711) streaming
     /// 0/3000148`.

@@ -99,8 +99,13 @@ struct PostmasterController {
         return tracker.isRunning
     }
 
-    func isShutdownWaitingForSessions() async -> Bool {
+    func isShutdownWaitingForSessions(ignoringWALSenders: Bool) async -> Bool {
         guard await isShuttingDown() else { return false }
+        if ignoringWALSenders,
+            await tracker.postmaster?.children().contains(where: { $0.mightCommit && !$0.isWALSender }) != true
+        {
+            return false
+        }
         return (try? await instance.controlDataReader.read(by: time.now + .seconds(2)))?.state == .inProduction
     }
 

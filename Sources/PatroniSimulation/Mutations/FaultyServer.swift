@@ -170,7 +170,9 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
     func checkpoint(by deadline: Moment) async throws(JobFailure) { try await inner.checkpoint(by: deadline) }
     func terminateWALSenders(of members: [MemberName]) async { await inner.terminateWALSenders(of: members) }
     func isShuttingDown() async -> Bool { await inner.isShuttingDown() }
-    func isShutdownWaitingForSessions() async -> Bool { await inner.isShutdownWaitingForSessions() }
+    func isShutdownWaitingForSessions(ignoringWALSenders: Bool) async -> Bool {
+        await inner.isShutdownWaitingForSessions(ignoringWALSenders: ignoringWALSenders)
+    }
     nonisolated func limitArchiver(skipping limit: StopSupervision.ArchiverLimit) {
         inner.limitArchiver(skipping: limit)
     }

@@ -21,7 +21,7 @@ extension SimulatedServer {
     func admitMembers(on hosts: [String]) async {}
     func setStandbyLeader(_ isStandbyLeader: Bool) async {}
     func setConfirmsDemotion(_ confirmsDemotion: Bool) async {}
-    func isShutdownWaitingForSessions() async -> Bool { false }
+    func isShutdownWaitingForSessions(ignoringWALSenders: Bool) async -> Bool { false }
     func waitForExit() async {}
     func suspendSessions() async -> Bool { false }
     func resumeSessions() async {}
