@@ -22,7 +22,9 @@ extension IntegrationTests {
                 }
                 let new = try await cluster.waitForLeader(otherThan: old, within: .seconds(60))
                 let began = ContinuousClock.now
-                #expect(fate == .frozen ? await old.isPostmasterSuspended() : await old.postmasterPID() == nil)
+                // A query of the frozen agent can outlast the suspension, which ends with a kill after ttl.
+                let isSuspended = await old.isPostmasterSuspended()
+                #expect(await old.postmasterPID() == nil || fate == .frozen && isSuspended)
                 let last = try #require(await writer.value)
                 #expect(last < began, "\(old.name) still took a write when \(new.name) had begun to")
 

@@ -81,7 +81,8 @@ extension IntegrationTests {
                 old.agent?.send(SIGSTOP)
                 try await cluster.waitForLeader(otherThan: old, within: .seconds(60))
                 let began = ContinuousClock.now
-                #expect(await old.isPostmasterSuspended())
+                let isSuspended = await old.isPostmasterSuspended()
+                #expect(await old.postmasterPID() == nil || isSuspended)
                 let last = try #require(await writer.value)
                 #expect(last < began, "two servers took writes")
                 old.agent?.send(SIGCONT)
