@@ -1,7 +1,7 @@
 """Runs real clusters under random, overlapping operator actions, faults and slowness. See docs/dev/soak.md.
 
-Exit status: 0 if all runs have passed, 1 after a bug in the product or an incomplete run, 2 after an error of the harness or a
-usage error.
+Exit status: 0 if all runs have passed, 1 after a bug in the product or an incomplete run, 2 after an error of the harness, a
+skipped overload or a usage error.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from .campaign import describe, run_plans, run_processes
 from .cluster_setup import PATRONI, TESTED
 from .comparison import Comparison
 from .deployment import check_requirements
-from .outcome import FAILED, HARNESS_ERROR, INCOMPLETE, Outcome
+from .outcome import FAILED, HARNESS_ERROR, INCOMPLETE, SKIPPED, Outcome
 from .plan import DCS_TYPES, Plan
 from .programs import Programs
 from .reduction import reduce
@@ -47,7 +47,7 @@ def _prepare(options: argparse.Namespace) -> tuple[Programs, Path]:
 
 def _exit_status(outcomes: Iterable[Outcome]) -> int:
     verdicts = {outcome.verdict for outcome in outcomes}
-    return 1 if verdicts & {FAILED, INCOMPLETE} else 2 if HARNESS_ERROR in verdicts else 0
+    return 1 if verdicts & {FAILED, INCOMPLETE} else 2 if verdicts & {HARNESS_ERROR, SKIPPED} else 0
 
 
 def _run_campaign(options: argparse.Namespace, plans: Callable[[Path, list[Outcome]], Iterable[tuple[Path, Plan]]]) -> int:
@@ -64,16 +64,18 @@ def _run_campaign(options: argparse.Namespace, plans: Callable[[Path, list[Outco
         raise
     if not outcomes:
         raise Failed('no seed allows the selected actions')
-    print(tables.summary(outcomes))
+    print(tables.overloads({TESTED: outcomes}) + tables.summary(outcomes))
     return _exit_status(outcomes)
 
 
 def _run(options: argparse.Namespace) -> int:
+    draw = Plan.draw_overload if options.overload else Plan.draw
+
     def plans(output: Path, outcomes: list[Outcome]) -> Iterator[tuple[Path, Plan]]:
         for seed in options.seeds or itertools.count(random.randrange(10**6, 10**9)):
             if not options.seeds and sum(outcome.seconds for outcome in outcomes) > options.hours * 3600:
                 return
-            if not (plan := Plan.draw(seed, options.episodes, options.only, options.dcs)).episodes:
+            if not (plan := draw(seed, options.episodes, options.only, options.dcs)).episodes:
                 print(f'Seed {seed}: its setup allows none of the selected actions')
                 continue
             yield output / str(seed), plan
@@ -86,7 +88,8 @@ def _compare(options: argparse.Namespace) -> int:
         raise Failed('the comparison requires --patroni')
     programs, output = _prepare(options)
     seeds = options.seeds or random.sample(range(10**6, 10**9), 10)
-    plans = [Plan.draw_portable(seed, options.episodes, options.only, options.dcs) for seed in seeds]
+    draw = Plan.draw_overload if options.overload else Plan.draw_portable
+    plans = [draw(seed, options.episodes, options.only, options.dcs) for seed in seeds]
     if not (plans := [plan for plan in plans if plan.episodes]):
         raise Failed('no seed allows the selected actions on both products')
     comparison = Comparison(programs, output, options.jobs)
@@ -137,6 +140,7 @@ def _report(options: argparse.Namespace) -> int:
     campaigns = {str(path): Outcome.load_all(path) for path in options.directories}
     if empty := [path for path, outcomes in campaigns.items() if not outcomes]:
         raise Failed(f'"{empty[0]}" contains no results')
+    print(tables.overloads(campaigns), end='')
     print(tables.comparison(campaigns) if len(campaigns) > 1 else tables.summary(*campaigns.values()))
     return 0 if len(campaigns) > 1 else _exit_status(*campaigns.values())
 
@@ -259,6 +263,7 @@ def _parser() -> argparse.ArgumentParser:
         one.add_argument('--seeds', type=_seeds, help='such as 1-20,33 (default: random seeds)')
         one.add_argument('--dcs', choices=DCS_TYPES, default='etcd3', help='the DCS (default: etcd3)')
         one.add_argument('--episodes', type=_positive, default=6, help='episodes per seed (default: 6)')
+        one.add_argument('--overload', action='store_true', help='draw only overload: resource limits and pauses')
         one.add_argument('--only', type=_some_of(ACTIONS), default=(), metavar='ACTIONS', help='some of: ' + ', '.join(ACTIONS))
     replay = command('replay', _replay, 'run a saved plan')
     replay.add_argument('plan', type=Path)

@@ -19,6 +19,8 @@ PROMOTION_TIME = 10
 ARCHIVES = SLOW, FAILING = 'slow', 'failing'
 # The calls of restore_command with which PostgreSQL starts a replica or promotes it.
 ARCHIVE_CALLS = 6
+# The values of ttl, loop_wait and retry_timeout.
+TIMEOUTS = ((20, 2, 5), (20, 2, 8), (30, 5, 10), (30, 10, 10))
 PATRONI_DEFAULTS = {'ttl': 30, 'loop_wait': 10, 'retry_timeout': 10, 'synchronous_mode': False}
 
 
@@ -71,7 +73,8 @@ class Setup:
     """`settings` is the dynamic configuration without its `postgresql` section.
 
     `removes_data_directory` turns on both `remove_data_directory_*` settings. `has_disk_limits` adds the WAL reserve and the
-    limit for slots, as `patroni init` does. `has_fast_archive` adds a WAL archive that is not slow.
+    limit for slots, as `patroni init` does. `has_fast_archive` adds a WAL archive that is not slow. With
+    `is_overloaded`, the nodes can have resource limits, and the episodes count as overload.
     """
 
     members: tuple[MemberSetup, ...]
@@ -94,6 +97,7 @@ class Setup:
     uses_rewind: bool = True
     has_fast_archive: bool = False
     shared_buffers: str = '16MB'
+    is_overloaded: bool = False
 
     @property
     def is_slow(self) -> bool:
@@ -148,6 +152,10 @@ class Setup:
     @property
     def ttl(self) -> int:
         return int(self.settings['ttl'])
+
+    @property
+    def silence(self) -> int:
+        return int(self.settings.get('sealed_failover_silence', 5))
 
     @property
     def is_synchronous(self) -> bool:
@@ -255,7 +263,7 @@ def draw_setup(seed: int) -> Setup:
     def chance(probability: float) -> bool:
         return generator.random() < probability
 
-    ttl, loop_wait, retry_timeout = generator.choice([(20, 2, 5), (20, 2, 8), (30, 5, 10), (30, 10, 10)])
+    ttl, loop_wait, retry_timeout = generator.choice(TIMEOUTS)
     mode = generator.choice([False, True, 'quorum'])
     settings: dict[str, Any] = {
         'ttl': ttl,
@@ -311,6 +319,25 @@ def draw_setup(seed: int) -> Setup:
         setup = _vary_topology(setup, generator)
     setup = _slow_down(setup, random.Random(f'slowness {seed}'))
     return _vary_recovery(setup, random.Random(f'recovery {seed}'))
+
+
+def draw_overload_setup(seed: int) -> Setup:
+    """Return a small cluster that Patroni can run. Most are synchronous, because that mode permits a sealed failover."""
+    generator = random.Random(f'overload setup {seed}')
+    ttl, loop_wait, retry_timeout = generator.choice(TIMEOUTS)
+    mode = generator.choice([False, True, 'quorum', 'quorum'])
+    settings: dict[str, Any] = {
+        'ttl': ttl,
+        'loop_wait': loop_wait,
+        'retry_timeout': retry_timeout,
+        'synchronous_mode': mode,
+        'synchronous_mode_strict': bool(mode) and generator.random() < 0.4,
+        'failsafe_mode': generator.random() < 0.4,
+        # `patroni init` sets this value.
+        **({'sealed_failover_silence': 2} if generator.random() < 1 / 3 else {}),
+    }
+    members = tuple(MemberSetup(f'pg{number + 1}') for number in range(generator.choice([2, 3, 3])))
+    return Setup(members, settings, shared_buffers='1MB', is_overloaded=True)
 
 
 def _simplify(setup: Setup, generator: random.Random) -> Setup:

@@ -13,7 +13,7 @@ from lab import Failed
 from . import tables
 from .campaign import describe, run_plans
 from .cluster_setup import PATRONI, TESTED
-from .differences import CONSUMER, OPERATOR, Difference, find_differences
+from .differences import CONSUMER, KILLS, LEADER_CHANGES, OPERATOR, Difference, find_differences
 from .outcome import Outcome
 from .plan import Plan
 from .programs import Programs
@@ -41,11 +41,12 @@ def _has_finished(directory: Path, plan: Plan) -> bool:
     if not (directory / 'outcome.json').exists() or Plan.load(directory / 'plan.json') != plan:
         return False
     outcome = Outcome.load(directory)
-    return not outcome.errors and (not outcome.has_stopped_early or any(one.kind == 'no-recovery' for one in outcome.findings))
+    is_complete = not outcome.has_stopped_early or any(one.kind == 'no-recovery' for one in outcome.findings)
+    return is_complete and not outcome.errors and not outcome.skipped_episodes
 
 
 class Comparison:
-    """`binding_outcomes` are the runs that must pass: those of the build under test, and any with an error of the harness."""
+    """`binding_outcomes` are the runs that must pass: those of the build under test, and any that the harness could not carry out."""
 
     def __init__(self, programs: Programs, output: Path, jobs: int) -> None:
         self._products = {name: replace(programs, directories={TESTED: programs.directories[name]}) for name in (TESTED, PATRONI)}
@@ -60,8 +61,10 @@ class Comparison:
         if len(self._not_compared) == len(plans):
             raise Failed(f'Patroni did not complete any episode: see "{self._output / PATRONI}"')
         found = [difference for pair in pairs.values() for difference in find_differences(*pair)]
-        settled = [difference for difference in found if difference.explanation]
-        doubtful = [difference for difference in found if not difference.explanation]
+        # One needless kill or leader change is a failure, so its episode is not repeated.
+        lost = {(one.seed, one.episode) for one in found if one.kind in (KILLS, LEADER_CHANGES) and not one.explanation}
+        settled = [one for one in found if one.explanation or (one.seed, one.episode) in lost]
+        doubtful = [one for one in found if one not in settled]
         for number in range(1, REPETITIONS + 1):
             names = {one: f'{one.seed}-{one.episode}{"-whole" if one.kind in DELAYED_KINDS else ""}' for one in doubtful}
             for difference in doubtful:
@@ -89,12 +92,13 @@ class Comparison:
                     print(describe(directory, outcome, self._products[directory.parent.name]), flush=True)
         pairs = {name: (Outcome.load(output / TESTED / name), Outcome.load(output / PATRONI / name)) for name in plans}
         for tested, patroni in pairs.values():
-            self.binding_outcomes += [tested, patroni] if patroni.errors else [tested]
+            self.binding_outcomes += [tested, patroni] if patroni.errors or patroni.skipped_episodes else [tested]
         return pairs
 
     def report(self, differences: Sequence[Difference]) -> str:
         """The table covers the first run of each plan."""
-        table = tables.comparison({product: Outcome.load_all(self._output / product) for product in self._products})
+        campaigns = {product: Outcome.load_all(self._output / product) for product in self._products}
+        table = tables.overloads(campaigns) + tables.comparison(campaigns)
         lines = '\n'.join(f'- {difference}' for difference in differences) or 'The build was not worse in any episode.'
         lines += ''.join(f'\n- Seed {seed}: not compared, because Patroni completed no episode' for seed in self._not_compared)
         return f'{tables.summary(self.binding_outcomes)}\n\n{table}\n\n{lines}'

@@ -10,7 +10,8 @@ from .outcome import Outcome
 from .safeguards import FENCER, SEALED_LOSS, STRICT_PLACEHOLDER
 
 SPLIT_BRAIN, LOSS, LOCAL_LOSS, OPERATOR, DOWNTIME = 'split-brain', 'lost commits', 'lost local commits', 'operator', 'downtime'
-CONSUMER = 'logical consumer'
+CONSUMER, KILLS, LEADER_CHANGES = 'logical consumer', 'kills', 'leader changes'
+LONG_PAUSE = 'a pause longer than sealed_failover_silence'
 # The findings that count as each kind of difference, whether or not the manual allows them.
 FINDINGS = {
     SPLIT_BRAIN: ('split-brain',),
@@ -59,6 +60,15 @@ def _accepted_downtime(tested: Outcome, patroni: Outcome, episode: int) -> dict[
 def find_differences(tested: Outcome, patroni: Outcome) -> Iterator[Difference]:
     """Compare two runs of one plan, in the episodes that both have reached. Each kind of harm is compared on its own."""
     for episode, (figures, reference) in enumerate(zip(tested.episodes, patroni.episodes), 1):
+        if episode in tested.skipped_episodes | patroni.skipped_episodes:
+            continue
+        for kind, count, others in (
+            (KILLS, figures.kills, reference.kills),
+            (LEADER_CHANGES, figures.leader_changes, reference.leader_changes),
+        ):
+            if tested.is_overloaded and count > others:
+                explanation = LONG_PAUSE if figures.has_long_pause else ''
+                yield Difference(tested.seed, episode, kind, f'{count} against {others or "none"}', explanation)
         for kind, names in FINDINGS.items():
             count, others = _count(tested, episode, *names), _count(patroni, episode, *names)
             if count > others * COUNT_FACTOR:

@@ -20,6 +20,9 @@ DUPLICATE_TIMELINE = 'duplicate timeline'
 SEALED_FAILOVER = 'sealed-failover'
 # The member's server is running, but cannot follow the leader's timeline without a rewind.
 DIVERGED = 'diverged'
+SHUTDOWN, SERVER_START = 'shutdown request', 'server start'
+# The category of the actions that apply a resource limit.
+OVERLOAD = 'overload'
 
 
 class Term(NamedTuple):
@@ -134,6 +137,14 @@ class History:
         """Return the member that most recently accepted a write or began a promotion."""
         latest = max((write for write in self.writes if write.acknowledged <= moment), key=lambda write: write.sent)
         return ([latest.term.member] + [event.member for event in self.events_between(latest.sent, moment, PROMOTION)])[-1]
+
+    def count_kills(self, start: float, end: float) -> int:
+        """Return the number of members whose server was killed or shut down. A kill leaves only the next start in the log."""
+        return len({event.member for event in self.events_between(start, end, SHUTDOWN, SERVER_START)})
+
+    def count_leader_changes(self, start: float, end: float) -> int:
+        leaders = [self.leader_at(start), *(event.member for event in self.events_between(start, end, PROMOTION))]
+        return sum(before != after for before, after in pairwise(leaders))
 
     def has_committed_since(self, moment: float) -> bool:
         return any(write.table == ROWS and write.sent > moment for write in self.writes[-200:])

@@ -19,6 +19,8 @@ from lab.processes import Process, command_line
 from lab.sandbox import Sandbox
 from lab.wait import poll
 
+from .limits import Limits
+
 
 def cgroup_root() -> Path:
     for line in Path('/proc/mounts').read_text().splitlines():
@@ -53,18 +55,20 @@ class SharedCondition:
 class Host:
     """Processes are frozen through their cgroup, because SIGCONT would also resume a server that the agent has suspended."""
 
-    def __init__(self, name: str, address: str, sandbox: Sandbox, network: VirtualNetwork) -> None:
+    def __init__(self, name: str, address: str, sandbox: Sandbox, network: VirtualNetwork, has_limits: bool = False) -> None:
         self.name, self.address, self.network, self.sandbox = name, address, network, sandbox
         self._cgroup, self._subgroups = cgroup_root() / f'{sandbox.dir.name}-{address}', itertools.count()
         self._cgroup.mkdir()
-        # A command with this prefix runs in the host's cgroup.
-        self._enter = ['sh', '-c', 'echo $$ > "$0" && exec "$@"', str(self._cgroup / 'cgroup.procs')]
-        # A separate process removes the cgroup when its input ends, so a killed harness leaves no frozen process behind.
+        self.limits = Limits(self._cgroup.name, has_limits)
+        groups = [self._cgroup, *self.limits.groups.values()]
+        # A command with this prefix runs in the host's cgroups.
+        self._enter = [word for group in groups for word in ('sh', '-c', 'echo $$ > "$0/cgroup.procs" && exec "$@"', str(group))]
+        # A separate process removes the cgroups when its input ends, so a killed harness leaves no frozen process behind.
         script = (
             'trap "" INT HUP TERM; read -r _; echo 1 > cgroup.kill; while grep -q "populated 1" cgroup.events; do sleep 0.1; done'
         )
         self._remover = subprocess.Popen(
-            ['sh', '-c', script + '; find "$PWD" -depth -type d -delete'],
+            ['sh', '-c', script + '; find "$@" -depth -type d -delete', 'sh', *groups],
             cwd=self._cgroup,
             stdin=subprocess.PIPE,
             start_new_session=True,

@@ -16,6 +16,8 @@ from .history import (
     PROMOTION,
     REWIND,
     SEALED_FAILOVER,
+    SERVER_START,
+    SHUTDOWN,
     Event,
     Finding,
     History,
@@ -27,9 +29,9 @@ from .safeguards import FENCER, SAFEGUARDS
 EVENTS = {
     name: re.compile(pattern)
     for name, pattern in {
-        'shutdown request': r'LOG:  received \w+ shutdown request',
+        SHUTDOWN: r'LOG:  received \w+ shutdown request',
         'shutdown checkpoint': r'LOG:  shutting down',
-        'server start': r'LOG:  starting PostgreSQL',
+        SERVER_START: r'LOG:  starting PostgreSQL',
         'checkpoint': r'LOG:  checkpoint starting: .*force',
         PROMOTION: r'LOG:  received promote request',
         'new timeline': r'LOG:  selected new timeline ID',
@@ -79,7 +81,7 @@ class LogFollower(threading.Thread):
             self._history.record_event(node.name, name)
         if 'ERROR: killing PostgreSQL' in line:
             self._killed_by_agent.add(node)
-        elif name == 'server start':
+        elif name == SERVER_START:
             self._killed_by_agent.discard(node)
         for message, pattern in MESSAGES.items():
             # The fencer also reports processes that the agent has already killed, but that are blocked on storage.

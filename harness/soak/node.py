@@ -6,6 +6,7 @@ import contextlib
 import json
 import shutil
 import signal
+import subprocess
 import threading
 import uuid
 from collections.abc import Iterator
@@ -51,7 +52,7 @@ class Node(Host):
         # An upgrade requires 1 GB of free space.
         self.disk = Disk(self.dir / 'disk', sandbox.dir / f'volatile/disk-{address}', 1536 if setup.is_upgradable else 1024)
         self.log_disk = Disk(self.dir / 'log', sandbox.dir / f'volatile/log-{address}', 256)
-        super().__init__(member.name, address, sandbox, network)
+        super().__init__(member.name, address, sandbox, network, setup.is_overloaded)
         self.data, self.log = self.dir / 'disk/data', self.dir / 'log/agent.log'
         self.configuration: dict[str, Any] = local_configuration(setup, member, self.address, self.dir)
         self.environment = sandbox.minimal_environment | {'PATH': f'{self.dir}/bin:{sandbox.minimal_environment["PATH"]}'}
@@ -59,7 +60,7 @@ class Node(Host):
         self.agent: Process | None = None
         self.crashes: list[int] = []
         self.wal_at_crash: LocalWAL | None = None
-        self._uses_rewind = setup.uses_rewind
+        self._uses_rewind, self._is_overloaded = setup.uses_rewind, setup.is_overloaded
         self._starting = threading.Lock()
         others = [sandbox.dir / other.name for other in setup.all_members if other != member]
         # A mount in this node's namespace would keep another node's disk in use after a power loss.
@@ -153,8 +154,18 @@ class Node(Host):
             self.is_exit_expected = False
             if not self._uses_rewind and not self.processes(POSTGRES) and (wal := self.read_wal()).is_crashed_primary:
                 self.wal_at_crash = wal
-            command = [self.sandbox.dir / 'programs' / self.program / 'patroni', self.dir / 'patroni.yml']
+            command = [self._provide_agent(), self.dir / 'patroni.yml']
             self.agent = self.spawn(self.log, command, self.environment, self._binds, self._unmounts)
+
+    def _provide_agent(self) -> Path:
+        """Under overload, the node runs an uncached copy from its own volume, so that the code counts against its limits."""
+        shared, copy = self.sandbox.dir / 'programs' / self.program / 'patroni', self.disk.path / 'patroni'
+        if not self._is_overloaded:
+            return shared
+        if not copy.exists():
+            subprocess.check_call(['dd', f'if={shared}', f'of={copy}', 'bs=1M', 'oflag=direct', 'conv=fsync', 'status=none'])
+            copy.chmod(0o755)
+        return copy
 
     def read_wal(self) -> LocalWAL:
         return read_wal(self.bin_dir, self.data)

@@ -11,9 +11,9 @@ from lab import Failed
 from lab.kubernetes import pod_names
 
 from .actions import ACTIONS
-from .cluster_setup import ARCHIVES, KUBERNETES_OBJECTS, PATRONI, PREVIOUS, TESTED, Setup, draw_setup
+from .cluster_setup import ARCHIVES, KUBERNETES_OBJECTS, PATRONI, PREVIOUS, TESTED, Setup, draw_overload_setup, draw_setup
 from .decoding import decode
-from .schedule import PRIMARY, REPLICA, TRIGGER, Episode, draw_schedule
+from .schedule import PRIMARY, REPLICA, TRIGGER, Episode, draw_overloads, draw_schedule
 
 DCS_TYPES = ('etcd3', 'kubernetes')
 
@@ -41,6 +41,14 @@ class Plan:
         setup = Plan.draw(seed, 0, dcs=dcs).setup.for_patroni()
         schedule = draw_schedule(seed, setup, episodes, only, is_portable=True)
         return Plan(seed, setup, [[replace(step, events=0) for step in steps] for steps in schedule], has_fixed_roles=True)
+
+    @staticmethod
+    def draw_overload(seed: int, episodes: int, only: Collection[str] = (), dcs: str = 'etcd3') -> Plan:
+        """Return a portable plan whose episodes are all overload."""
+        setup = draw_overload_setup(seed)
+        if dcs == 'kubernetes':
+            setup = setup.on_kubernetes(KUBERNETES_OBJECTS[seed % len(KUBERNETES_OBJECTS)]).for_patroni()
+        return Plan(seed, setup, draw_overloads(seed, setup, episodes, only), has_fixed_roles=True)
 
     @staticmethod
     def load(path: Path) -> Plan:

@@ -30,6 +30,8 @@ from .workload import Workload
 
 # An episode that takes longer has a step that cannot end.
 EPISODE_TIMEOUT = 900
+# A cluster looks healthy as soon as an overload ends, but an agent can still react to it for this many seconds.
+REACTION_TIME = 5
 
 
 class Run:
@@ -110,6 +112,8 @@ class Run:
             threads.append(threading.Thread(target=self._perform, args=(step, episode, number, targets), daemon=True))
             threads[-1].start()
         self._wait_for_steps(threads, deadline)
+        if self.cluster.setup.is_overloaded:
+            time.sleep(REACTION_TIME)
         has_recovered = self.recovery.recover(number, self._spans(number))
         end, primary = self.history.now, self.cluster.primary if has_recovered else None
         period = Period(start, end, self._spans(number), primary, self.history.events_between(start, end, PROMOTION))

@@ -19,6 +19,8 @@ INCIDENTS = {
 }  # fmt: skip
 # The duration of this action depends on the product's speed, so no plan that compares two products has it.
 CRASH = 'crash-primary'
+PAUSES = ('freeze-node', 'pause-hosts')
+OVERLOADS = ('limit-memory', 'limit-cpu', 'limit-disk', *PAUSES)
 
 
 @dataclass(frozen=True)
@@ -65,6 +67,20 @@ def draw_schedule(seed: int, setup: Setup, episodes: int, only: Collection[str] 
         else _draw_episode(generator, setup, subset or possible)
         for _ in range(episodes if possible else 0)
     ]
+
+
+def draw_overloads(seed: int, setup: Setup, episodes: int, only: Collection[str] = ()) -> list[Episode]:
+    """Each episode is one form of overload, and all forms occur before one is repeated. A limit outlasts the leader lock."""
+    generator, forms = random.Random(f'overloads {seed}'), [name for name in OVERLOADS if name in only or not only]
+    schedule: list[Episode] = []
+    while forms and len(schedule) < episodes:
+        for name in generator.sample(forms, len(forms)):
+            short = (setup.silence / 2, setup.silence - 0.5)
+            medium, long = (setup.silence + 1, setup.earliest_lock_expiry / 2), (setup.ttl, setup.ttl + 10)
+            seconds = generator.uniform(*generator.choice([short, short, short, medium, long]) if name in PAUSES else long)
+            delay, target = generator.uniform(1, 4), generator.choices([PRIMARY, REPLICA], [5, 1])[0]
+            schedule.append([Step(name, round(seconds, 1), round(delay, 1), target=target, seed=generator.randrange(1 << 30))])
+    return schedule[:episodes]
 
 
 def _draw_incident(generator: random.Random, setup: Setup) -> Step:

@@ -43,6 +43,20 @@ def coverage(outcomes: Sequence[Outcome]) -> str:
     )
 
 
+def overloads(campaigns: Mapping[str, Sequence[Outcome]]) -> str:
+    """Return a paragraph with a row for each overload episode and campaign, or an empty string if there is none."""
+    rows = [
+        (outcome.seed, number, name, f'{step.action} {step.target}'.strip() + f', {step.end - step.start:.1f} s', step.outcome)
+        + ((figures.kills, figures.leader_changes, f'{figures.downtime:.1f} s') if step.has_run else ('', '', ''))
+        for name, outcomes in campaigns.items()
+        for outcome in outcomes
+        for number, figures in enumerate(outcome.episodes if outcome.is_overloaded else [], 1)
+        for step in [span for span in outcome.spans if span.episode == number][:1]
+    ]
+    heads = ['Seed', 'Episode', 'Product', 'Overload', 'Details', 'Kills', 'Leader changes', 'Write downtime']
+    return table(heads, sorted(rows, key=lambda row: row[:2])) + '\n\n' if rows else ''
+
+
 def summary(outcomes: Sequence[Outcome]) -> str:
     verdicts = Counter(outcome.verdict for outcome in outcomes)
     findings = [finding for outcome in outcomes for finding in outcome.findings]
@@ -59,6 +73,12 @@ def summary(outcomes: Sequence[Outcome]) -> str:
                 f'and {len(pairs)} of {len(names) * (len(names) - 1) // 2} pairs overlapped.'
             ),
             *(f'Seed {outcome.seed}: {finding}' for outcome in outcomes for finding in outcome.failures),
+            *(
+                f'Seed {outcome.seed}, episode {span.episode}: {span.action} {span.outcome}'
+                for outcome in outcomes
+                for span in outcome.spans
+                if span.episode in outcome.skipped_episodes
+            ),
             *(['Allowed findings:'] if notes else []),
             *(f'{count:5} {note}' for note, count in sorted(notes.items())),
         ]
@@ -79,6 +99,7 @@ def comparison(campaigns: Mapping[str, Sequence[Outcome]]) -> str:
         (seed, number)
         for seed in set.intersection(*map(set, usable))
         for number in range(1, min(len(runs[seed].episodes) for runs in usable) + 1)
+        if not any(number in runs[seed].skipped_episodes for runs in usable)
         if not any(
             span.episode == number and span.action in ('restore', 'upgrade', 'rolling-restart', 'fail-after-ready')
             for runs in usable

@@ -7,7 +7,9 @@ from html import escape
 from .history import History
 from .outcome import Outcome
 
-COLOURS = {'operator': '#9ecae1', 'repair': '#9ecae1', 'fault': '#fc9272', 'slowness': '#fed976', 'load': '#d9d9d9'}
+COLOURS = {
+    'operator': '#9ecae1', 'repair': '#9ecae1', 'fault': '#fc9272', 'slowness': '#fed976', 'overload': '#feb24c', 'load': '#d9d9d9',
+}  # fmt: skip
 FAILURE_COLOUR, FINDING_COLOUR = '#cb181d', '#969696'
 LEGEND = {name: colour for name, colour in COLOURS.items() if name != 'repair'} | {
     '!!! bug': FAILURE_COLOUR,

@@ -13,13 +13,14 @@ from .plan import Plan
 from .programs import Programs
 from .run import Run, running
 from .safeguards import downtime_by_safeguard, wildcard_seconds
+from .schedule import PAUSES
 from .timeline import as_svg, as_text
 
 
 def work(directory: Path, programs: Programs) -> None:
     plan = Plan.load(directory / 'plan.json')
     setup = programs.adapt(plan.setup)
-    outcome = Outcome(plan.seed, str(setup), setup.is_mixed)
+    outcome = Outcome(plan.seed, str(setup), setup.is_mixed, is_overloaded=setup.is_overloaded)
     try:
         with running(setup, programs, plan.seed, directory) as run:
             try:
@@ -56,6 +57,9 @@ def record(run: Run, outcome: Outcome, directory: Path) -> None:
             len(history.writes_between(period.start, period.end, ROWS)),
             downtime_by_safeguard(history, period.start, period.end, run.cluster.setup),
             wildcard_seconds(history, period.start, period.end),
+            history.count_kills(period.start, period.end),
+            history.count_leader_changes(period.start, period.end),
+            any(span.end - span.start > run.cluster.setup.silence for span in period.steps(*PAUSES)),
         )
         for period in run.periods
     ]

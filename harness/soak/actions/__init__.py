@@ -1,6 +1,6 @@
 """Everything that a schedule can do to a cluster. Importing a module registers its actions."""
 
-from . import backups, commands, crashes, diagnostics, faults, load, membership, outages, slowness, standby, upgrades
+from . import backups, commands, crashes, diagnostics, faults, load, membership, outages, overload, slowness, standby, upgrades
 from .registry import ACTIONS, FAULT, LOAD, OPERATOR, Action, Context, Skipped, Targets
 
 __all__ = [
@@ -20,6 +20,7 @@ __all__ = [
     'load',
     'membership',
     'outages',
+    'overload',
     'slowness',
     'standby',
     'upgrades',

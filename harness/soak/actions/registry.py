@@ -13,7 +13,7 @@ from lab.wait import poll
 
 from ..cluster import Result
 from ..cluster_setup import ARCHIVE_CALLS, Setup
-from ..history import Span
+from ..history import OVERLOAD, Span
 from ..node import Node
 from ..system import System
 from ..tolerance import is_harmless
@@ -53,7 +53,7 @@ class Context:
     def affect(self, node: Node) -> Node:
         """Record the action's target. Slowness on the primary is allowed to cause a failover."""
         self.span.target = node.name
-        self.span.is_disruptive |= self.span.category == SLOWNESS and not node.is_streaming
+        self.span.is_disruptive |= self.span.category in (SLOWNESS, OVERLOAD) and not node.is_streaming
         return node
 
     @contextlib.contextmanager

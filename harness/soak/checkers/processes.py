@@ -13,7 +13,7 @@ from .base import Checker, Period
 MAXIMUM_CONNECTIONS, MAXIMUM_RSS_MEGABYTES = 6, 250
 # Only these actions can keep an agent from renewing the leader lock, or from stopping its primary in time.
 LEASE_FAULTS = DCS_FAULTS | NODE_FAILURES | {
-    'kill-agent', 'kill-copy', 'stop-agent', 'freeze-agent', 'unfence', 'drill', 'slow-link',
+    'kill-agent', 'kill-copy', 'stop-agent', 'freeze-agent', 'unfence', 'drill', 'slow-link', 'limit-memory', 'limit-cpu',
     'partition', 'partition-from-dcs', 'partition-from-members',
 }  # fmt: skip
 
