@@ -33,6 +33,19 @@ import Testing
         }
     }
 
+    @Test func `a rewind that fails before it copies leaves the data usable`() async throws {
+        try await withDivergedPair { old, new in
+            let unreadable = new.server.files.dataDirectory.appending("unreadable")
+            try FileTree.create(unreadable)
+            try FileOwnership.setMode(0, of: unreadable)
+            guard case .failed(let reason, _) = await old.rewind.run(from: ServerAddress(new.endpoint), by: soon())
+            else { throw JobFailure("the rewind did not fail") }
+            #expect(reason.contains("unreadable"))
+            #expect(try await marker(of: old).state() == .absent)
+            try FileOwnership.setMode(0o700, of: unreadable)
+        }
+    }
+
     @Test func `a rewind that fails while it copies prevents a start until the data is replaced`() async throws {
         try await withDivergedPair { old, new in
             // pg_rewind truncates the target's files before it fetches their contents.
@@ -106,9 +119,37 @@ import Testing
         }
     }
 
-    @Test func `another timeline cannot complete an interrupted rewind`() async throws {
+    @Test func `a rewind from another timeline keeps no block of the interrupted one`() async throws {
+        try await withDivergedPair { old, new in
+            let (data, path) = (old.server.files.dataDirectory, "SELECT pg_relation_filepath('pg_ts_parser')")
+            let file = try #require(try await new.value(path))
+            let backdate = ["find", data.string, "-type", "f", "-exec", "touch", "-d", "1 hour ago", "{}", "+"]
+            try #require(try await ProgramRun(backdate).result(by: soon()).isSuccess)
+            try await interruptRewind(of: old)
+            // Neither WAL mentions this block.
+            try AtomicFile.write(data.appending(file), String(repeating: "x", count: 8192))
+            old.takeOwnership(of: [file])
+            let untouched = data.appending(try #require(try await new.value("SELECT pg_relation_filepath('pg_am')")))
+            let modified = FileReading.modificationTime(untouched)
+            try await new.stop()
+            try await new.startFollowing(nil)
+            try await new.promote()
+
+            #expect(await old.rewind.run(from: ServerAddress(new.endpoint), by: soon()) == .rewound)
+            #expect(
+                try FileReading.bytes(data.appending(file))
+                    == FileReading.bytes(new.server.files.dataDirectory.appending(file)))
+            #expect(FileReading.modificationTime(untouched) == modified)
+            try await marker(of: old).allowStart()
+        }
+    }
+
+    @Test func `another timeline cannot complete a rewind that a reboot has interrupted`() async throws {
         try await withDivergedPair { old, new in
             try await interruptRewind(of: old)
+            let data = old.server.files.dataDirectory
+            let pipe = try #require(try FileReading.entryNames(in: data).first { $0.hasPrefix("patroni.rewinding_") })
+            try DurableFile.move(data.appending(pipe), to: data.appending("patroni.rewinding_2_earlier-boot"))
             try await new.stop()
             try await new.startFollowing(nil)
             try await new.promote()

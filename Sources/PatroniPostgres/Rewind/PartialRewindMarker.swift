@@ -21,12 +21,12 @@ struct PartialRewindMarker: Sendable {
         run "patronictl reinit".
         """)
     static let changedSourceFailure = JobFailure(
-        "cannot complete an interrupted rewind, because the source is on a different timeline now")
+        "cannot complete an interrupted rewind, because the source's timeline has changed and this node has rebooted")
 
     enum State: Sendable, Hashable {
         /// There is no marker, or the data has been replaced.
         case absent
-        /// pg_rewind has not reached the control file. Another run from the same timeline can complete the rewind.
+        /// pg_rewind has not reached the control file. Another run can complete the rewind.
         case interrupted(sourceTimeline: String)
         /// pg_rewind has written all files since the last boot, so flushing them completes the rewind.
         case unsynced
@@ -76,23 +76,25 @@ struct PartialRewindMarker: Sendable {
     /// Sets the marker while `rewind` runs, and keeps it if pg_rewind could have changed a file. After a successful run,
     /// call ``removeAfterSuccess()``.
     ///
-    /// Only the same source timeline can complete a partial rewind. pg_rewind copies the blocks that the two WALs
-    /// mention, so it would not replace blocks that an earlier run took from another history.
+    /// pg_rewind copies the blocks that the local WAL mentions, so it would not replace all blocks that an earlier run took
+    /// from another history. If the source's timeline has changed, the files of that run are therefore deleted first.
     ///
     /// - Throws: The reason why `rewind` has not run.
     func protect(from source: Timeline, _ rewind: () async throws(ProgramError) -> ProgramResult)
         async throws(JobFailure) -> Result<ProgramResult, ProgramError>
     {
         let previous = try await state()
+        var wasInterrupted = false
         if case .interrupted(let timeline) = previous {
-            guard timeline == "\(source)" else { throw Self.changedSourceFailure }
+            wasInterrupted = true
+            if timeline != "\(source)" { try await removeFilesOfEarlierRuns() }
         } else {
             try await requireCompleteData()
         }
         let control = try await perform { () throws(FileError) in try readControlFile() }
         try await perform { () throws(FileError) in try write(control, source, bootID: BootID.current) }
         let result = await Result.of { () async throws(ProgramError) -> ProgramResult in try await rewind() }
-        let isPartial = previous == .interrupted(sourceTimeline: "\(source)") || Self.mightHaveStoppedMidway(result)
+        let isPartial = wasInterrupted || Self.mightHaveStoppedMidway(result)
         await offPool {
             let isControlFileChanged = (try? readControlFile()) != control
             guard isPartial || isControlFileChanged else { return remove() }
@@ -109,12 +111,25 @@ struct PartialRewindMarker: Sendable {
         await offPool { if let state = try? readState(), state == .unsynced || state == .unusable { remove() } }
     }
 
+    /// The pipe keeps the modification time of the first run. A power failure can lose that of a changed file.
+    private func removeFilesOfEarlierRuns() async throws(JobFailure) {
+        let isRemoved = try await perform { () throws(FileError) -> Bool in
+            guard let pipe = pipeNames.first, let bootID = BootID.current, pipe.hasSuffix("_\(bootID)"),
+                let start = FileReading.modificationTime(dataDirectory.appending(pipe)),
+                start > ProcessTable.bootTime ?? start
+            else { return false }
+            try RewoundRelations.remove(in: dataDirectory, modifiedSince: start)
+            return true
+        }
+        if !isRemoved { throw Self.changedSourceFailure }
+    }
+
     private static func mightHaveStoppedMidway(_ result: Result<ProgramResult, ProgramError>) -> Bool {
         switch result {
         case .success(let run):
-            if case .signalled = run.termination { return true }
-            // pg_rewind prints this line before its first change.
-            return !run.isSuccess && (run.output + run.errorOutput).contains("rewinding from last common checkpoint")
+            // With `--progress`, pg_rewind flushes this line before its first change.
+            let isComplete = run.isOutputComplete && run.errorOutput.utf8.count < Rewind.outputLimit
+            return !run.isSuccess && (!isComplete || run.errorOutput.contains("need to copy"))
         case .failure(.cancelled), .failure(.timedOut): return true
         case .failure: return false
         }

@@ -58,7 +58,8 @@ extension Rewind {
     }
 
     func pgRewindArguments(source: String, restoreCommand: String) -> [String] {
-        var arguments: [String] = []
+        // The progress shows whether a failed run has changed the data directory.
+        var arguments = ["--progress"]
         let isConfigurationInside = server.files.configurationDirectory == server.files.dataDirectory
         // Before version 15, pg_rewind reads postgresql.conf only from the data directory.
         if !restoreCommand.isEmpty, isConfigurationInside || server.version >= 150_000 {

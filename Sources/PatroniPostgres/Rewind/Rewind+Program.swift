@@ -10,6 +10,9 @@ import PatroniSupport
 import SystemPackage
 
 extension Rewind {
+    /// It has room for several days of progress lines, which precede the error message.
+    static let outputLimit = 16 << 20
+
     enum Attempt {
         case ran(Result<ProgramResult, ProgramError>)
         case ended(RewindOutcome)
@@ -58,12 +61,18 @@ extension Rewind {
         var fetched: Set<String> = []
         while true {
             let run = try await marker.protect(from: timeline) { () async throws(ProgramError) -> ProgramResult in
-                try await binaries.run(.rewind, arguments, environment: environment, english: true, by: deadline)
+                try await binaries.run(
+                    .rewind, arguments, environment: environment, english: true,
+                    output: .captured(limit: Self.outputLimit), by: deadline)
             }
             guard case .success(let result) = run else { return run }
+            let messages = result.errorOutput.split(whereSeparator: \.isNewline).filter { !$0.hasSuffix("%) copied") }
             logger.info(
-                "pg_rewind exit code=\(result.termination.status)\n stdout=\(result.output)\n stderr=\(result.errorOutput)"
-            )
+                """
+                pg_rewind exit code=\(result.termination.status)
+                 stdout=\(result.output)
+                 stderr=\(messages.joined(separator: "\n"))
+                """)
             guard !result.isSuccess, !restore.isEmpty, !arguments.contains("--restore-target-wal"),
                 let segment = MissingWAL.segment(inOutput: result.errorOutput + result.output),
                 fetched.insert(segment).inserted
