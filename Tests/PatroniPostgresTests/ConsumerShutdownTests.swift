@@ -43,4 +43,30 @@ import Testing
             #expect(!warnings.containing(#""capture" (slot "feed", host 127.0.0.1) makes no progress"#).isEmpty)
         }
     }
+
+    /// The title is ambiguous on PostgreSQL 16 and later, where it includes the database.
+    @Test func `a slow consumer is not a session, even if its title does not show that`() async throws {
+        let member = try TestMember("alpha") {
+            $0.agentControlledParameters["wal_level"] = "logical"
+            $0.parameters["update_process_title"] = "off"
+            $0.hbaLines = ["local all all trust", "host all all 127.0.0.1/32 trust"]
+        }
+        try await withMembers(member) {
+            try await member.bootstrap()
+            try await member.value("SELECT pg_create_logical_replication_slot('feed', 'test_decoding')")
+            try await member.value("CREATE TABLE t AS SELECT generate_series(1, 5000) AS id")
+            let command = LogicalConsumerProgram.commandLine(.slow, port: member.endpoint.port, user: "admin")
+            let consumer = Task { try await ProgramRun(command).result(by: time.now + .seconds(600)) }
+            defer { consumer.cancel() }
+            try await eventually("the consumer is connected") {
+                try await member.value("SELECT active FROM pg_replication_slots") == "t"
+            }
+            let postmaster = try await member.database().postmaster
+            let stop = Task { try await postmaster.stopKeepingWALSenders(of: ["alpha"], requestBy: nil) }
+            try await eventually("the server is fenced") { await postmaster.isFenced() }
+            #expect(try await member.postmaster().children().contains(where: \.isWALSender))
+            consumer.cancel()
+            try await stop.value
+        }
+    }
 }

@@ -58,8 +58,8 @@ package struct LoginRefusal: Sendable, Hashable, Codable, CustomStringConvertibl
             """
         case .other where isAwaitingSnapshot == true:
             """
-            A replica accepts connections only after the primary's transactions with more than 64 subtransactions have \
-            ended. Wait for those transactions, or terminate them.
+            A replica accepts connections only after the primary's transactions with more than 64 subtransactions, or with \
+            an exclusive lock on a system catalog, have ended. Wait for those transactions, or terminate them.
             """
         case .other: "Check that the agent's database user can connect to the configured database."
         }

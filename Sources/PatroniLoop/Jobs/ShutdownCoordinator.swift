@@ -125,6 +125,7 @@ final class ShutdownCoordinator {
         beginFastShutdown(after: observation, requestBy: now + (fencingTime - now) / 2, reportingTo: result)
         await fence.start(result, notBefore: fencingTime).value
         leaseKeeper.endLeaseWithoutReleasingLock()
+        await disarmFencerIfFenced()
         while observation.isOrWasPrimary, await stalledShutdown.waitForEarlyHandover(during: result) != nil {
             if await !leaseKeeper.release(lastLSN: nil).isUnknown { break }
         }
@@ -218,7 +219,15 @@ final class ShutdownCoordinator {
         // The successor has all WAL, and might need this server as its synchronous standby. An agent that exits might
         // never return to archive its backlog.
         postmaster.limitArchiver(skipping: observation.isAgentShuttingDown ? .stalledFile : .backlog)
-        return await leaseKeeper.release(lastLSN: position)
+        let outcome = await leaseKeeper.release(lastLSN: position)
+        await disarmFencerIfFenced()
+        return outcome
+    }
+
+    /// Call it once the lease has ended. The fencer has only the process titles, so it can mistake a logical WAL sender for a
+    /// session, and would kill the server before the consumer has all rows.
+    private func disarmFencerIfFenced(isolation: isolated any Actor = #isolation) async {
+        if await postmaster.isFenced(), !lease.isValid { leaseKeeper.record(.fencingUnneeded) }
     }
 
     private func writeLastLSN(_ position: LSN, isolation: isolated any Actor = #isolation) async {

@@ -26,6 +26,8 @@ package actor ServerInspector {
     private(set) var lastReloadTime: WallTime?
     /// How the most recent status query failed. It is meaningful only after a status of `unresponsive`.
     private(set) var statusFailure = StatusFailure.noResponse
+    /// Whether the most recent status query failed because its login has not completed.
+    private(set) var hasLoginTimedOut = false
     /// `recovery_min_apply_delay` as of the most recent status, or nil if replay is not delayed.
     private(set) var applyDelay: String?
 
@@ -88,8 +90,7 @@ package actor ServerInspector {
         of postmaster: Postmaster?, leaderTimeline: Timeline? = nil, by deadline: Moment
     ) async -> ServerStatus {
         guard let postmaster, !postmaster.hasExited else { return .stopped }
-        loginRefusal = nil
-        statusFailure = .noResponse
+        (loginRefusal, statusFailure, hasLoginTimedOut) = (nil, .noResponse, false)
         // If there is no connection yet, postmaster.pid is checked first. A connection attempt to a starting server
         // would provide no more information.
         if connection == nil, await postmaster.status(by: deadline) == .starting { return .starting }
@@ -102,6 +103,7 @@ package actor ServerInspector {
             if postmaster.hasExited { return .stopped }
             loginRefusal = LoginRefusal(error)
             statusFailure = StatusFailure(error)
+            if case .cannotConnect(.timedOut, _) = error { hasLoginTimedOut = true }
             switch error {
             case .cannotConnect(.noServerListening, _), .cannotConnect(.startingOrStopping, _): return .starting
             case .cannotConnect, .server, .timedOut, .connectionLost, .cancelled:

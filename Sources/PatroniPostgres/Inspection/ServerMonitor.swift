@@ -88,14 +88,18 @@ final class ServerMonitor {
         await controller.adoptRunningServer(by: deadline)
         let directory = await inspectDataDirectory(by: deadline)
         let observedPID = tracker.postmaster?.pid
+        // A blocked login continues in the background, and must leave time to read the server's files.
+        let queryDeadline = snapshotWait.isLoginBlocked ? time.now + (deadline - time.now) / 4 : deadline
         // A server that might be running is never reported as stopped.
         var response =
             if let error = tracker.postmasterLookupError { ServerStatus.unresponsive(error) } else {
                 await liveness.observingIfSlow(tracker.postmaster) {
                     [inspector = connections.statusInspector, postmaster = tracker.postmaster] in
-                    await inspector.status(of: postmaster, leaderTimeline: leaderTimeline, by: deadline)
+                    await inspector.status(of: postmaster, leaderTimeline: leaderTimeline, by: queryDeadline)
                 }
             }
+        await snapshotWait.recordLogin(
+            hasTimedOut: connections.statusInspector.hasLoginTimedOut, on: tracker.runningPostmaster)
         // A timeout does not prove that the data is lost, and a stopped leader without data would release the lock.
         if response == .stopped, case .inaccessible(let reason) = directory, time.now >= deadline {
             response = .unresponsive(reason)
@@ -177,8 +181,8 @@ final class ServerMonitor {
             configuration.recordAcceptedConnection()
             return response
         }
-        if response == .starting, let server = await snapshotWait.observe(postmaster, by: deadline) {
-            return .running(server)
+        if response == .starting || snapshotWait.isLoginBlocked {
+            if let server = await snapshotWait.observe(postmaster, by: deadline) { return .running(server) }
         }
         guard let refusal = await connections.statusInspector.loginRefusal else { return response }
         let fallback = FallbackStatusProbe(

@@ -11,6 +11,8 @@ import SystemPackage
 /// A replica starts hot standby only when the WAL shows a complete list of the running transactions. A transaction with
 /// more than 64 subtransactions prevents that until it ends, which requires a primary. The replica streams in the
 /// meantime, and can be promoted. The same applies to a crashed primary that was started as a replica.
+///
+/// A transaction with an exclusive lock on a system catalog has the same effect, because the replica replays the lock.
 @PostgresActor
 final class SnapshotWaitProbe {
     /// What the startup process is waiting for.
@@ -30,10 +32,19 @@ final class SnapshotWaitProbe {
     private var firstSeen: [Wait: Moment] = [:]
     /// Remains true for the life of the postmaster, because the replay continues whenever WAL arrives.
     private var hasReachedEndOfWAL = false
+    /// Whether the server is a replica on which the agent's last login was waiting for a lock.
+    private(set) var isLoginBlocked = false
 
     init(instance: LocalInstance, time: any TimeSource) {
         self.instance = instance
         self.time = time
+    }
+
+    /// Call it after each status query.
+    func recordLogin(hasTimedOut: Bool, on postmaster: Postmaster?) async {
+        let processes = hasTimedOut ? await postmaster?.children() ?? [] : []
+        isLoginBlocked =
+            processes.contains(where: \.isStartupProcess) && processes.contains(where: \.mightBeBlockedLogin)
     }
 
     /// Returns the status of such a replica. Returns nil if the server is in any other state, or at the deadline.
@@ -60,7 +71,7 @@ final class SnapshotWaitProbe {
     }
 
     private func findWaitingReplica(_ postmaster: Postmaster, by deadline: Moment) async -> WaitingReplica? {
-        guard await postmaster.status(by: deadline) == .starting else { return nil }
+        guard await postmaster.status(by: deadline) == (isLoginBlocked ? .ready : .starting) else { return nil }
         if observedPID != postmaster.pid { (observedPID, firstSeen, hasReachedEndOfWAL) = (postmaster.pid, [:], false) }
         let processes = await postmaster.children()
         let isStreaming = processes.contains { $0.isWALReceiver && $0.sentLSN != nil }

@@ -34,12 +34,20 @@ struct ServerProcess: Sendable, Hashable {
     fileprivate var isWriter: Bool { ["walwriter", "background writer"].contains(where: isBackgroundProcess) }
     var isWALSender: Bool { typeAndActivity?.hasPrefix("walsender ") == true }
 
-    /// What a WAL sender is doing, which follows the client's address in the title. It is empty if `update_process_title` is off.
-    fileprivate var senderActivity: Substring {
-        guard isWALSender, let words = typeAndActivity?.split(separator: " "),
+    /// The words after the client's address in the title, or nil if the process has no client. There are none if
+    /// `update_process_title` is off.
+    private var activity: [Substring]? {
+        guard let words = typeAndActivity?.split(separator: " "),
             let address = words.firstIndex(where: { $0 == "[local]" || $0.hasSuffix(")") })
-        else { return "" }
-        return words.dropFirst(address + 1).first ?? ""
+        else { return nil }
+        return Array(words.dropFirst(address + 1))
+    }
+
+    fileprivate var senderActivity: Substring { isWALSender ? activity?.first ?? "" : "" }
+
+    /// Whether the process is a login that waits for a lock, or its title does not rule that out.
+    var mightBeBlockedLogin: Bool {
+        isClientBackend && [[], ["authentication", "waiting"], ["startup", "waiting"]].contains(activity)
     }
 
     /// Any other WAL sender counts as a session, because a client with `replication=database` can run SQL. A title with
@@ -138,7 +146,16 @@ extension Postmaster {
     }
 
     /// Implements ``PostmasterControl/isFenced()``.
-    func isFenced() async -> Bool {
+    ///
+    /// - Parameter streaming: The WAL senders that were streaming when the shutdown was requested. Before PostgreSQL 14 or
+    ///   without `update_process_title`, the title of a logical sender is that of a session.
+    func isFenced(streaming: Set<Int32> = []) async -> Bool {
+        if !streaming.isEmpty {
+            let remaining = await children().filter { $0.mightCommit || $0.isWriter }
+            if !remaining.isEmpty, remaining.allSatisfy({ $0.isWALSender && streaming.contains($0.pid) }) {
+                return true
+            }
+        }
         let process = process
         return await offPool {
             // A server that is about to restart after a crash has the same processes, so the shutdown is requested.

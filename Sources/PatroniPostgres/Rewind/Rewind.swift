@@ -167,8 +167,8 @@ package struct Rewind: Sendable {
         return await offPool { FileReading.exists(label) } && server.version >= 150_000
     }
 
-    /// Runs crash recovery without connections or archiving (HA-077). It writes WAL, so only a server that will be rewound is
-    /// allowed to run it. The server must be stopped. Returns an error message, or nil on success.
+    /// Runs crash recovery without connections or archiving (HA-077). It writes WAL, so it is only for a server that will be
+    /// rewound, or cannot start as a standby. The server must be stopped. Returns an error message, or nil on success.
     func recoverInSingleUserMode(by deadline: Moment = .distantFuture) async -> String? {
         let data = server.files.dataDirectory
         do { try await marker.requireCompleteData() } catch { return error.explanation }

@@ -63,6 +63,23 @@ final class FormerPrimaryRecovery {
         return await offPool { isPending(in: files) } ? .nobody : upstream
     }
 
+    /// Runs crash recovery if an isolated replay has crashed and cannot succeed. The server must be stopped.
+    ///
+    /// Without full page writes, the WAL can refer to pages that were truncated later. A standby tolerates that only before
+    /// the minimum recovery point, which is outdated until the first checkpoint after a promotion.
+    func recoverIfReplayHasFailed() async {
+        let (instance, files) = (base.instance, ServerFiles(base.instance.settings))
+        guard await offPool({ Self.isPending(in: files) }),
+            (try? await instance.controlDataReader.read(by: .distantFuture))?.state == .inArchiveRecovery,
+            let report = try? await instance.controlDataReader.pgControldataOutput(by: .distantFuture),
+            report.contains(where: { $0 == ("Latest checkpoint's full_page_writes", "off") }),
+            let server = try? await instance.server(), await base.tracker.terminateOrphans()
+        else { return }
+        (hasDiverged, fork) = (nil, nil)
+        let rewind = Rewind(server: server, binaries: instance.binaries, logger: base.log, time: base.time)
+        if let problem = await rewind.recoverInSingleUserMode() { base.log.error("\(problem)") }
+    }
+
     func recordComparisonWithLeader(hasDiverged: Bool, at fork: LSN? = nil) {
         (self.hasDiverged, self.fork) = (hasDiverged, fork)
     }

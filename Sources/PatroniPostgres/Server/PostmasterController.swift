@@ -73,6 +73,7 @@ struct PostmasterController {
 
     func start(_ start: StartupRole, timeout: Duration) async throws(JobFailure) {
         shutdown.setArchiverLimit(nil)
+        if case .standby = start { await formerPrimary.recoverIfReplayHasFailed() }
         try await launcher.start(as: start, timeout: timeout)
         guard case .standby(.nobody) = start, await formerPrimary.needsRestartForArchive() else { return }
         try await stop(.fast, by: nil)
@@ -89,7 +90,7 @@ struct PostmasterController {
 
     nonisolated func limitArchiver(skipping limit: StopSupervision.ArchiverLimit) { shutdown.setArchiverLimit(limit) }
 
-    func isFenced() async -> Bool { await tracker.postmaster?.isFenced() ?? false }
+    func isFenced() async -> Bool { await tracker.postmaster?.isFenced(streaming: shutdown.streamingSenders) ?? false }
 
     func isShuttingDown() async -> Bool {
         let (directory, deadline) = (instance.settings.dataDirectory, time.now + .seconds(2))

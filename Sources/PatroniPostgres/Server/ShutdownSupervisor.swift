@@ -23,6 +23,8 @@ final class ShutdownSupervisor {
 
     /// The postmaster whose sessions ``suspendSessions(of:)`` has suspended.
     private var fencedServer: Postmaster?
+    /// The senders of the consumers for which a running shutdown might be waiting.
+    private(set) var streamingSenders: Set<Int32> = []
     private nonisolated let archiverLimit = Mutex<StopSupervision.ArchiverLimit?>(nil)
 
     private let instance: LocalInstance
@@ -42,6 +44,8 @@ final class ShutdownSupervisor {
     {
         if try signal(server, mode) { return }
         guard mode == .immediate else {
+            streamingSenders = Set(consumers?.filter(\.value.progress.isLogical).keys.map(\.self) ?? [])
+            defer { streamingSenders = [] }
             return try await waitForExit(of: server, mode, by: deadline, consumers: consumers)
         }
         // The wait runs in a separate task, because the server must exit even if the job is cancelled. In a cancelled task every

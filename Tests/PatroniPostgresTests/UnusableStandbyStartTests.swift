@@ -1,0 +1,64 @@
+// Real primaries that have crashed at a point from which a standby does not come up as usual.
+
+import Glibc
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+import TestSupport
+import Testing
+
+@testable import PatroniPostgres
+
+@Suite(.fewAtATime) struct UnusableStandbyStartTests {
+    /// Starts the server as often as the HA loop would, and promotes it once it can take part in an election.
+    private func startAndPromote(_ member: TestMember) async throws {
+        let server = try await member.database().server
+        try await eventually("a candidate") {
+            let status = await server.monitor.observe(leaderTimeline: nil, by: soon(2)).status
+            if status == .stopped { try? await server.postmaster.start(.standby(.nobody), timeout: .seconds(60)) }
+            return status.running != nil
+        }
+        let timeline = try #require(try await member.control.read(by: soon()).newestTimeline)
+        try await server.postmaster.promote(TimelineIDReservation(currentTimeline: timeline, in: nil), by: soon(60)) {}
+    }
+
+    @Test(arguments: [("pg_class", true), ("pg_authid", true), ("pg_class", false)])
+    func `a replayed lock on a catalog does not prevent the promotion`(catalog: String, updatesTitles: Bool)
+        async throws
+    {
+        let member = try TestMember("only") { $0.parameters["update_process_title"] = updatesTitles ? "on" : "off" }
+        try await withMembers(member) {
+            try await member.bootstrap()
+            try await member.value("CREATE TABLE t (id int)")
+            let writer = try await SQLConnection.openAsApplication(member.superuser, by: soon())
+            try await writer.execute("INSERT INTO t VALUES (1)", by: soon())
+            try await writer.execute("BEGIN; REINDEX TABLE \(catalog); SELECT pg_switch_wal()", by: soon())
+            try await member.crash()
+            await writer.close()
+
+            try await startAndPromote(member)
+            #expect(try await member.value("SELECT id FROM t WHERE NOT pg_is_in_recovery()") == "1")
+        }
+    }
+
+    @Test func `a truncation without full page writes before the first checkpoint is recovered`() async throws {
+        let member = try TestMember("only") { $0.parameters["full_page_writes"] = "off" }
+        try await withMembers(member) {
+            try await member.bootstrap()
+            try await member.value("CREATE TABLE t AS SELECT generate_series(1, 5000) AS id")
+            try await member.stop()
+            try await member.startFollowing(nil)
+            kill(try #require(await member.postmaster().children().first(where: \.isCheckpointer)).pid, SIGSTOP)
+            for sql in ["SELECT pg_promote()", "DELETE FROM t", "VACUUM t", "INSERT INTO t VALUES (7)"] {
+                try await member.value(sql)
+            }
+            try await member.crash()
+
+            try await startAndPromote(member)
+            #expect(try await member.value("SELECT sum(id) FROM t WHERE NOT pg_is_in_recovery()") == "7")
+        }
+    }
+}
