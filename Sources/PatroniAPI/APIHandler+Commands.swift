@@ -198,7 +198,8 @@ extension APIHandler {
             return .text(200, "Heard")
         }
         let version = body["sync_version"]?.string.map { KeyVersion($0) }
-        return switch await backend.handleHeartbeat(from: MemberName(name), on: version) {
+        let lsn = body["xlog_location"]?.int.flatMap(LSN.init(number:))
+        return switch await backend.handleHeartbeat(from: MemberName(name), on: version, at: lsn) {
         case .promisedNoTakeover(let span):
             .text(
                 200, "Heard",

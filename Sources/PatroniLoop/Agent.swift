@@ -161,8 +161,8 @@ package actor Agent {
 
     // MARK: Requests from other members
 
-    package func handleHeartbeat(from leader: MemberName, version: KeyVersion?) -> HeartbeatResponse {
-        loop.leadership.heartbeats.handleHeartbeat(from: leader, version: version)
+    package func handleHeartbeat(from leader: MemberName, version: KeyVersion?, lsn: LSN?) -> HeartbeatResponse {
+        loop.leadership.heartbeats.handleHeartbeat(from: leader, version: version, lsn: lsn)
     }
 
     /// The leader whose heartbeats this member is receiving. On the leader, it is this member.

@@ -8,10 +8,11 @@ import PatroniSupport
 
 extension MemberClient {
     package func sendHeartbeat(
-        of leader: MemberName, on version: KeyVersion?, to member: Member, by deadline: Moment
+        of leader: MemberName, on version: KeyVersion?, at lsn: LSN?, to member: Member, by deadline: Moment
     ) async -> HeartbeatResponse? {
         var body: JSONObject = ["name": .string(leader.text)]
         body["sync_version"] = version.map { .string($0.text) }
+        body["xlog_location"] = lsn.map { .int($0.number) }
         guard let response = try? await send(.post, to: member, "heartbeat", body: body, by: deadline) else {
             return nil
         }

@@ -134,8 +134,8 @@ final class NotingBackend: APIBackend {
         probe == .storage ? .init(isStorageWritable: true) : .init(agentID: "\(probe)")
     }
     func reachableLeader() async -> MemberName? { notes.withLock { $0.heard } }
-    func handleHeartbeat(from leader: MemberName, on version: KeyVersion?) async -> HeartbeatResponse {
-        note("heartbeat of \(leader)\(version.map { " on \($0)" } ?? "")")
+    func handleHeartbeat(from leader: MemberName, on version: KeyVersion?, at lsn: LSN?) async -> HeartbeatResponse {
+        note("heartbeat of \(leader)\(version.map { " on \($0)" } ?? "")\(lsn.map { " at \($0)" } ?? "")")
         return notes.withLock { $0.heartbeat }
     }
 

@@ -348,21 +348,24 @@ import Testing
             member.apiURL = "http://127.0.0.1:\(rig.port)/patroni"
             let deadline = time.now + .seconds(30)
             #expect(
-                await client.sendHeartbeat(of: "p0", on: KeyVersion(7), to: member, by: deadline)
+                await client.sendHeartbeat(of: "p0", on: KeyVersion(7), at: LSN(16), to: member, by: deadline)
                     == .promisedNoTakeover(.seconds(2)))
-            #expect(rig.backend.calls.last == "heartbeat of p0 on 7")
+            #expect(rig.backend.calls.last == "heartbeat of p0 on 7 at 0/10")
             rig.backend.change { $0.heartbeat = .sealed }
-            #expect(await client.sendHeartbeat(of: "p0", on: KeyVersion(7), to: member, by: deadline) == .sealed)
+            #expect(
+                await client.sendHeartbeat(of: "p0", on: KeyVersion(7), at: LSN(16), to: member, by: deadline)
+                    == .sealed)
             rig.backend.change { $0.heartbeat = .refusedBecauseOfOtherLeader }
             #expect(
-                await client.sendHeartbeat(of: "p0", on: KeyVersion(7), to: member, by: deadline)
+                await client.sendHeartbeat(of: "p0", on: KeyVersion(7), at: LSN(16), to: member, by: deadline)
                     == .refusedBecauseOfOtherLeader)
             #expect(await client.membersReaching("p0", among: [member], by: deadline) == [])
             rig.backend.change { $0.heard = "p0" }
             #expect(await client.membersReaching("p0", among: [member], by: deadline) == ["p1"])
             // A Patroni has no such page.
             member.apiURL = "http://127.0.0.1:1/patroni"
-            #expect(await client.sendHeartbeat(of: "p0", on: KeyVersion(7), to: member, by: deadline) == nil)
+            #expect(
+                await client.sendHeartbeat(of: "p0", on: KeyVersion(7), at: LSN(16), to: member, by: deadline) == nil)
             #expect(await client.membersReaching("p0", among: [member], by: deadline) == [])
             await client.shutdown()
         }

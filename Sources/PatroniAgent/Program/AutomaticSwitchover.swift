@@ -41,22 +41,39 @@ struct AutomaticSwitchover: Sendable {
     let time: any TimeSource
     let log: Logger
 
+    /// The checks run concurrently, because a hung volume blocks the second one.
     func run() async {
-        var forVirtualIP = Schedule(retryInterval: .seconds(60))
-        // A cancelled switchover restarts PostgreSQL, which might not succeed again on a full volume.
-        var forFullVolume = Schedule(retryInterval: nil)
+        async let virtualIP: Void = monitorVirtualIP()
+        await monitorDataVolume()
+        await virtualIP
+    }
+
+    private func monitorVirtualIP() async {
+        var schedule = Schedule(retryInterval: .seconds(60))
         while !Task.isCancelled {
             let snapshot = status.current
-            let isLeading = snapshot.cluster?.leaderName == snapshot.name && snapshot.state == .running
-            let outage = isLeading ? await VirtualIPReport.read(snapshot.virtualIP, time: time)?.outage : nil
-            await switchOver(because: outage, on: &forVirtualIP) { await candidates(snapshot).first }
-            let space = isLeading ? await offPool { try? FileSystemSpace.at(dataDirectory) } : nil
-            if space?.hasRoomToGrow == true { forFullVolume = Schedule(retryInterval: nil) }
-            await switchOver(because: space?.isFull == true ? "the data volume is full" : nil, on: &forFullVolume) {
+            let outage = isLeader(snapshot) ? await VirtualIPReport.read(snapshot.virtualIP, time: time)?.outage : nil
+            await switchOver(because: outage, on: &schedule) { await candidates(snapshot).first }
+            await time.sleep(until: time.now + .seconds(snapshot.virtualIP == nil ? 5 : 1))
+        }
+    }
+
+    private func monitorDataVolume() async {
+        // A cancelled switchover restarts PostgreSQL, which might not succeed again on a full volume.
+        var schedule = Schedule(retryInterval: nil)
+        while !Task.isCancelled {
+            let snapshot = status.current
+            let space = isLeader(snapshot) ? await offPool { try? FileSystemSpace.at(dataDirectory) } : nil
+            if space?.hasRoomToGrow == true { schedule = Schedule(retryInterval: nil) }
+            await switchOver(because: space?.isFull == true ? "the data volume is full" : nil, on: &schedule) {
                 await successorOfFullLeader(snapshot)
             }
-            await time.sleep(until: time.now + .seconds(snapshot.virtualIP == nil && space?.isFull != true ? 5 : 1))
+            await time.sleep(until: time.now + .seconds(space?.isFull == true ? 1 : 5))
         }
+    }
+
+    private func isLeader(_ snapshot: StatusSnapshot) -> Bool {
+        snapshot.cluster?.leaderName == snapshot.name && snapshot.state == .running
     }
 
     private func switchOver(because problem: String?, on schedule: inout Schedule, to find: () async -> Member?) async {

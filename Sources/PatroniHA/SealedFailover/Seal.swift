@@ -50,6 +50,8 @@ package struct Seal: Sendable, Hashable, Codable {
 package struct SealedFailoverView: Sendable, Hashable, Codable {
     /// The leader, if this member can no longer reach it.
     package var unreachableLeader: MemberName?
+    /// The LSN in the last heartbeat of the unreachable leader. The DCS has one that is up to `loop_wait` older.
+    package var leaderLSN: LSN?
     /// Whether enough time has passed for every standby to detect and report that the leader is unreachable.
     package var haveAllStandbysHadTimeToDetectFailure = false
     /// Whether this member is allowed to seal, that is, to stop receiving WAL from the unreachable leader. The takeover
@@ -70,6 +72,7 @@ package struct SealedFailoverView: Sendable, Hashable, Codable {
         case unreachableLeader = "missed", haveAllStandbysHadTimeToDetectFailure = "isMissedByAll", maySeal, seal,
             isSealed,
             isReachableByAnyMember = "isHeard", isReplacedAsLeader = "isReplaced", replacementLeader = "successor"
+        case leaderLSN
     }
 
     package init() {}

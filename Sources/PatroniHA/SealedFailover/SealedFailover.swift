@@ -263,6 +263,8 @@ enum SealedFailover {
         let peers = isSynchronous ? sealed.map(PeerStatus.init(publishedBy:)) : situation.facts.peers ?? []
         var election = Election(situation, cluster, peers: peers, request: nil)
         (election.required.requiresKnownTimeline, election.required.allowsOlderTimeline) = (true, false)
+        election.required.leaderLSN = max(
+            election.required.leaderLSN, situation.observation.sealedFailover.leaderLSN ?? .zero)
         for index in election.candidates.indices where isSynchronous {
             (election.candidates[index].hasSealed, election.candidates[index].hasFinalLSN) = (true, true)
         }

@@ -24,8 +24,9 @@ struct LeadershipLayer {
             flightRecord: state.flightRecord, postmaster: ports.server.postmaster, time: ports.time,
             log: ports.logger)
         heartbeats = HeartbeatService(
-            config: state.config, cluster: state.cluster, ruleState: state.ruleState, lease: state.lease,
-            takeoverLists: state.takeoverLists, leaderMonitor: status.leaderMonitor, seals: status.sealKeeper,
+            config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
+            lease: state.lease, takeoverLists: state.takeoverLists, leaderMonitor: status.leaderMonitor,
+            seals: status.sealKeeper,
             suspension: suspension, fencing: fencing, heartbeatFailures: state.heartbeatFailures,
             syncPlanner: state.syncPlanner, board: status.statusBoard, wakeUp: state.wakeUp, dcs: ports.dcs,
             peers: ports.peers, time: ports.time, log: ports.logger)

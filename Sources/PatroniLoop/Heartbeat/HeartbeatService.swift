@@ -27,6 +27,7 @@ final class HeartbeatService {
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
     private let ruleState: RuleStateHolder
     private let lease: LeaseStatus
     private let takeoverLists: TakeoverLists
@@ -44,13 +45,15 @@ final class HeartbeatService {
     private let log: Logger
 
     init(
-        config: ActiveConfiguration, cluster: ClusterCache, ruleState: RuleStateHolder, lease: LeaseStatus,
-        takeoverLists: TakeoverLists, leaderMonitor: LeaderMonitor, seals: SealKeeper, suspension: SuspensionController,
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
+        lease: LeaseStatus, takeoverLists: TakeoverLists, leaderMonitor: LeaderMonitor, seals: SealKeeper,
+        suspension: SuspensionController,
         fencing: FencingController, heartbeatFailures: HeartbeatFailures, syncPlanner: SyncPlanner, board: StatusBoard,
         wakeUp: WakeUpSignal, dcs: any DCSClient, peers: any PeerClient, time: any TimeSource, log: Logger
     ) {
         self.config = config
         self.cluster = cluster
+        self.postgres = postgres
         self.ruleState = ruleState
         self.lease = lease
         self.takeoverLists = takeoverLists
@@ -158,7 +161,8 @@ final class HeartbeatService {
         to member: Member, version: KeyVersion?, at sent: Moment, isolation: isolated any Actor = #isolation
     ) async {
         let response = await peers.sendHeartbeat(
-            of: me, on: version, to: member, by: sent + Heartbeat.noTakeoverPromiseDuration)
+            of: me, on: version, at: postgres.polledPrimaryLSN, to: member,
+            by: sent + Heartbeat.noTakeoverPromiseDuration)
         trackAndLogResponse(response, from: member.name)
         switch response {
         case .promisedNoTakeover(let duration):
@@ -309,7 +313,9 @@ final class HeartbeatService {
 
     /// Responds to a heartbeat from `leader`. If the response is a promise not to take over, the promise is recorded
     /// first.
-    func handleHeartbeat(from leader: MemberName, version: KeyVersion?, isolation: isolated any Actor = #isolation)
+    func handleHeartbeat(
+        from leader: MemberName, version: KeyVersion?, lsn: LSN?, isolation: isolated any Actor = #isolation
+    )
         -> HeartbeatResponse
     {
         guard leader != me else { return .refusedBecauseOfOtherLeader }
@@ -318,7 +324,7 @@ final class HeartbeatService {
                 heartbeatRejectionWithoutDCS(for: leader, version: version)
             }
         if let rejection { return rejection }
-        leaderMonitor.recordHeartbeat(from: leader, version: version)
+        leaderMonitor.recordHeartbeat(from: leader, version: version, lsn: lsn)
         startIfNeeded()
         return .promisedNoTakeover(settings.heartbeatPromiseDuration)
     }

@@ -13,6 +13,8 @@ final class LeaderMonitor {
     /// The leader that was unresponsive at the last check, or nil. A change of this value starts an HA cycle.
     private var lastReportedUnresponsiveLeader: MemberName?
     private var isProbingLeaderPostgres = false
+    /// The end of the leader's WAL according to its last heartbeat.
+    private(set) var leaderLSN: LSN?
     /// Whether the archive has responded in time since the last heartbeat, or nil if it has not been probed.
     private var isArchiveResponsive: Bool?
 
@@ -51,7 +53,8 @@ final class LeaderMonitor {
     /// list `list`.
     func allowsSeal(on list: TakeoverList) -> Bool { detector.maySeal(on: list, at: now) }
 
-    func recordHeartbeat(from leader: MemberName, version: KeyVersion?) {
+    func recordHeartbeat(from leader: MemberName, version: KeyVersion?, lsn: LSN?) {
+        leaderLSN = lsn
         detector.recordHeartbeat(from: leader, takeoverListVersion: version, at: now, settings)
         isArchiveResponsive = nil
         wakeLoopIfResponsivenessChanged()
@@ -66,7 +69,7 @@ final class LeaderMonitor {
         return deadlines.compactMap { $0 }.filter { $0 > now }.min() ?? now + Heartbeat.period
     }
 
-    func reset() { detector = LeaderFailureDetector() }
+    func reset() { (detector, leaderLSN) = (LeaderFailureDetector(), nil) }
 
     /// Checks in the background whether the leader's PostgreSQL responds. An unresponsive agent is not a reason for a
     /// failover while its PostgreSQL is running.

@@ -36,8 +36,9 @@ struct SuspensionState {
     /// The signal is sent even if the fencer has sent one, because only the agent blocks file writes.
     mutating func begin(at now: Moment) { (requiredSince, suspensionVerifiedAt, lastSignal) = (now, now, nil) }
 
+    /// The limits of a suspension count from `now`, because the agent could not end it while it was frozen.
     mutating func awaitLease(at now: Moment) {
-        if requiredSince == nil { begin(at: now) }
+        if requiredSince == nil { begin(at: now) } else { requiredSince = now }
         awaitsLease = true
     }
 

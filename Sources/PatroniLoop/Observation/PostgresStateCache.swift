@@ -21,6 +21,9 @@ final class PostgresStateCache {
     /// The last response of the running postmaster, if it was a primary then.
     private(set) var lastStatusAsPrimary: ServerStatus?
 
+    /// The primary's LSN at the last query between two cycles.
+    private(set) var polledPrimaryLSN: LSN?
+
     init(at now: Moment) { observedAt = now }
 
     var status: ServerStatus { latest.status }
@@ -43,7 +46,10 @@ final class PostgresStateCache {
         }
         if state.directory != .empty || state.status == .stopped { hasReadDirectory = true }
         if let start { observedAt = start }
+        if lastStatusAsPrimary == nil { polledPrimaryLSN = nil }
     }
+
+    func recordPoll(primaryLSN: LSN) { polledPrimaryLSN = primaryLSN }
 
     func recordTimeout(ofQuerySentAt sent: Moment) {
         unresponsiveSince = unresponsiveSince ?? sent + PrimaryLiveness.observationDelay

@@ -73,6 +73,7 @@ final class SyncReplicationManager {
     private func queryStatus() async -> SynchronousStatus? {
         let sent = now
         let status = await synchronous.synchronousStatus(by: sent + Timeouts.query)
+        if let status { postgres.recordPoll(primaryLSN: status.endOfWAL) }
         if status == nil, now >= sent + Timeouts.query { postgres.recordTimeout(ofQuerySentAt: sent) }
         return status
     }

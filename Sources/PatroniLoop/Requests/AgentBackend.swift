@@ -25,8 +25,10 @@ package struct AgentBackend: APIBackend {
     /// loop.
     package func readPostgresStatus() async -> ServerStatusQueryResult {
         let timeline = ports.status.current.cluster?.leaderMember?.timeline
+        // The login to such a replica can block, and an election must not time out on it.
+        let isWaiting = ports.status.current.server.loginRefusal?.isAwaitingSnapshot == true
         return await ports.server.monitor.readStatusForRESTAPI(
-            leaderTimeline: timeline, by: ports.time.now + Timeouts.query)
+            leaderTimeline: timeline, by: ports.time.now + Timeouts.query / (isWaiting ? 8 : 1))
     }
 
     package func probeWrite(_ kind: WriteProbeKind) async -> WriteReport? {
@@ -127,8 +129,10 @@ package struct AgentBackend: APIBackend {
     package func handleFailsafe(_ notice: FailsafeRequest) async -> FailsafeConsent {
         await agent.handleFailsafe(notice)
     }
-    package func handleHeartbeat(from leader: MemberName, on version: KeyVersion?) async -> HeartbeatResponse {
-        await agent.handleHeartbeat(from: leader, version: version)
+    package func handleHeartbeat(from leader: MemberName, on version: KeyVersion?, at lsn: LSN?) async
+        -> HeartbeatResponse
+    {
+        await agent.handleHeartbeat(from: leader, version: version, lsn: lsn)
     }
     package func handleStepDown(of leader: MemberName, leaseID: String?) async {
         await agent.handleStepDown(of: leader, leaseID: leaseID)

@@ -114,7 +114,7 @@ struct SimulatedPeers: PeerClient {
     }
 
     func sendHeartbeat(
-        of leader: MemberName, on version: KeyVersion?, to member: Member, by deadline: Moment
+        of leader: MemberName, on version: KeyVersion?, at lsn: LSN?, to member: Member, by deadline: Moment
     ) async -> HeartbeatResponse? {
         if await isAnsweredByOtherCluster([member.name]) {
             return .promisedNoTakeover(Heartbeat.noTakeoverPromiseDuration)
@@ -124,7 +124,7 @@ struct SimulatedPeers: PeerClient {
         let end = world.members[own.memberIndex].clock.globalTime(atLocal: deadline)
         return await world.wait(own, otherwise: nil) { number in
             world.schedule(at: end) { world.resumeTask(in: own, waitID: number, returning: HeartbeatResponse?.none) }
-            world.sendHeartbeat(own.memberIndex, member.name, of: leader, on: version) {
+            world.sendHeartbeat(own.memberIndex, member.name, of: leader, on: version, at: lsn) {
                 world.resumeTask(in: self.agentProcess, waitID: number, returning: $0)
             }
         }
@@ -268,12 +268,12 @@ extension SimulationWorld {
 
     /// Simulates `POST /heartbeat`.
     func sendHeartbeat(
-        _ from: Int, _ name: MemberName, of leader: MemberName, on version: KeyVersion?,
+        _ from: Int, _ name: MemberName, of leader: MemberName, on version: KeyVersion?, at lsn: LSN?,
         _ reply: @escaping @Sendable (HeartbeatResponse?) -> Void
     ) {
         sendToAgent(from: from, to: name) { [self] to, life, agent in
             Task { @Sendable in
-                let response = await agent.handleHeartbeat(from: leader, version: version)
+                let response = await agent.handleHeartbeat(from: leader, version: version, lsn: lsn)
                 if !agentProcesses[life].isDead { send(from: to, to: from) { reply(response) } }
             }
         }

@@ -19,7 +19,9 @@ private final class PromisingPeers: PeerClient {
 
     func respond(with new: HeartbeatResponse?) { response.withLock { $0 = new } }
 
-    func sendHeartbeat(of leader: MemberName, on version: KeyVersion?, to member: Member, by deadline: Moment) async
+    func sendHeartbeat(
+        of leader: MemberName, on version: KeyVersion?, at lsn: LSN?, to member: Member, by deadline: Moment
+    ) async
         -> HeartbeatResponse?
     {
         await time.sleep(until: time.now + .milliseconds(50))
@@ -49,21 +51,23 @@ private final class PromisingPeers: PeerClient {
         await node.server.trouble { $0.reachesOtherServers = false }
         let heartbeats = loop.leadership.heartbeats
         #expect(
-            heartbeats.handleHeartbeat(from: "alpha", version: nil) == .failed("the member has not read the DCS yet"))
+            heartbeats.handleHeartbeat(from: "alpha", version: nil, lsn: nil)
+                == .failed("the member has not read the DCS yet"))
         var cluster = try await rig.cluster()
         cluster.leader = Leader(name: "alpha")
         cluster.members = [Member(name: "alpha"), Member(name: "beta")]
         loop.state.cluster.recordRead(cluster, at: rig.time.wallTime)
-        #expect(heartbeats.handleHeartbeat(from: "gamma", version: nil) == .refusedBecauseOfOtherLeader)
-        #expect(heartbeats.handleHeartbeat(from: "beta", version: nil) == .refusedBecauseOfOtherLeader)
+        #expect(heartbeats.handleHeartbeat(from: "gamma", version: nil, lsn: nil) == .refusedBecauseOfOtherLeader)
+        #expect(heartbeats.handleHeartbeat(from: "beta", version: nil, lsn: nil) == .refusedBecauseOfOtherLeader)
         #expect(heartbeats.responsiveLeader == nil)
 
         let promise = loop.state.config.settings.heartbeatPromiseDuration
-        #expect(heartbeats.handleHeartbeat(from: "alpha", version: nil) == .promisedNoTakeover(promise))
+        #expect(heartbeats.handleHeartbeat(from: "alpha", version: nil, lsn: LSN(7)) == .promisedNoTakeover(promise))
         #expect(heartbeats.responsiveLeader == "alpha")
         try await rig.eventually("the leader is unresponsive") {
             loop.status.leaderMonitor.unresponsiveLeader == "alpha"
         }
+        #expect(loop.status.sealKeeper.snapshotForRules.leaderLSN == LSN(7))
         #expect(heartbeats.responsiveLeader == nil)
         loop.state.requests.close()
         await node.store.close()

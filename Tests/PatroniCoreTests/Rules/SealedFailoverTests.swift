@@ -182,6 +182,10 @@ extension Seal {
             .sealed.cluster { $0.status.leaderLSN = LSN(100 + (30 << 20)) }, fires: "sealed-failover/too-far-behind",
             then: .settles(.tooFarBehind(ByteCount(30 << 20)))),
         Row(
+            "only the last heartbeat shows that WAL",
+            .sealed.with { $0.sealedFailover.leaderLSN = LSN(100 + (30 << 20)) },
+            fires: "sealed-failover/too-far-behind", then: .settles(.tooFarBehind(ByteCount(30 << 20)))),
+        Row(
             "in strict mode, gamma is on another timeline", .strictWithUnlistedReplica { $0.timeline = Timeline(2) },
             fires: "sealed-failover/take-over", then: .settles(.couldNotCommitAfterTakeover)),
         Row(
