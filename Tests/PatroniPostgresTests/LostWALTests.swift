@@ -195,6 +195,32 @@ import Testing
         }
     }
 
+    @Test func `a long transaction before the fork does not keep a lost commit from being saved`() async throws {
+        try await withReplicatingPair { old, new in
+            let batch = try await SQLConnection.openAsApplication(old.superuser, by: soon())
+            try await batch.execute("BEGIN", by: soon())
+            for _ in 1...4 { try await batch.execute("INSERT INTO t VALUES (0); SELECT pg_switch_wal()", by: soon()) }
+            try await old.value("INSERT INTO t VALUES (1)")
+            try await new.catchUp(with: old)
+            try await new.promote()
+            try await old.value("INSERT INTO t VALUES (2)")
+            try await old.crash()
+            await batch.close()
+            #expect(await old.rewind.recoverInSingleUserMode(by: soon(60)) == nil)
+            let leader = ServerAddress(new.endpoint)
+            guard case .diverged(let fork) = await old.rewind.findDivergencePoint(from: leader, by: soon()) else {
+                Issue.record("the timelines have not diverged")
+                return
+            }
+            var server = old.server
+            server.settings.lostWAL.maximumTotalSize = 40 << 20
+            let saved = await DivergedWALPreserver(server: server, logger: testLogger, time: time).preserveWAL(
+                after: fork, catalogServer: old.rewind.sourceConnection(leader))
+            #expect(saved.lossSummary?.rowCount == 1 && saved.preservedWALDirectory != nil)
+            #expect(saved.problems.contains { $0.contains("because it does not fit") })
+        }
+    }
+
     @Test func `where nothing can be kept the loss is named all the same`() async throws {
         try await split({ $0.lostWAL.maximumTotalSize = 1000 }, alone: ["INSERT INTO t VALUES (2)"]) { old, new, fork in
             let names = old.rewind.sourceConnection(ServerAddress(new.endpoint))

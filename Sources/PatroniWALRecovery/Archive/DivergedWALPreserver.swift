@@ -140,6 +140,33 @@ package struct DivergedWALPreserver: Sendable {
         var startLSN: LSN
         var rows: CommittedChangesSummary
         var problems: [String]
+        private(set) var isShortened = false
+
+        /// The segment files and their lengths. The last segment is copied only up to the last written page.
+        var segmentsToCopy: [(name: String, count: Int)] {
+            let end = rows.endOfWAL
+            let (first, last) = (wal.segment(of: startLSN), wal.segment(of: LSN(max(end.rawValue, 1) - 1)))
+            guard first <= last else { return [] }
+            let page = wal.header.pageSize
+            return (first...last).compactMap { segment in
+                guard let name = wal.fileName(of: segment) else { return nil }
+                let rest = (end.rawValue - wal.start(of: segment).rawValue + page - 1) / page * page
+                return (name, Int(min(wal.segmentSize, segment == last ? rest : wal.segmentSize)))
+            }
+        }
+
+        /// If the copy does not fit, omits the oldest WAL before `fork`, which the leader has too. A part of that WAL does not
+        /// displace the WAL of an earlier failover. This call blocks.
+        mutating func shortenToFit(_ limit: Int, in place: FilePath, of repository: LostWALRepository, fork: LSN) {
+            func fits(_ limit: Int) -> Bool {
+                spaceProblem(for: segmentsToCopy.reduce(0) { $0 + $1.count }, in: place, limit: limit) == nil
+            }
+            if fits(limit) { return }
+            let unused = limit - repository.usedBytes
+            while wal.segment(of: startLSN) < wal.segment(of: fork), !fits(unused) {
+                (startLSN, isShortened) = (wal.start(of: wal.segment(of: startLSN) + 1), true)
+            }
+        }
     }
 
     private func scan(_ fork: DivergencePoint, catalogFiles: Set<RelationFile> = []) async throws(WALReadError)
@@ -187,7 +214,9 @@ package struct DivergedWALPreserver: Sendable {
             }
             do throws(FileError) {
                 let place = try kept.prepareWritableRoot()
-                var files = found.map { Self.segmentsToCopy($0, until: divergedWAL.endLSN ?? .zero) } ?? []
+                var found = found
+                found?.shortenToFit(settings.maximumTotalSize, in: place, of: kept, fork: divergedWAL.forkLSN)
+                var files = found?.segmentsToCopy ?? []
                 let size = files.reduce(0) { $0 + $1.count }
                 if let problem = Self.spaceProblem(for: size, in: place, limit: settings.maximumTotalSize) {
                     divergedWAL.problems.append("could not save the diverged WAL: \(problem)")
@@ -199,7 +228,13 @@ package struct DivergedWALPreserver: Sendable {
                 {
                     logger.info("lost WAL retention: \(line)")
                 }
-                if !files.isEmpty { divergedWAL.preservedStartLSN = found?.startLSN }
+                if let found, !files.isEmpty {
+                    divergedWAL.preservedStartLSN = found.startLSN
+                    if found.isShortened {
+                        divergedWAL.problems.append(
+                            "the WAL before LSN \(found.startLSN) was not saved, because it does not fit")
+                    }
+                }
                 do throws(FileError) {
                     return try kept.save(
                         divergedWAL, tableDefinitions: tables, in: place, copying: files, from: found?.wal.path ?? "",
@@ -220,20 +255,6 @@ package struct DivergedWALPreserver: Sendable {
                 divergedWAL.isPersisted = false
                 return divergedWAL
             }
-        }
-    }
-
-    /// Returns the segment files to copy and their lengths. The last segment is copied only up to the last written
-    /// page.
-    private static func segmentsToCopy(_ found: ScanResult, until end: LSN) -> [(name: String, count: Int)] {
-        let wal = found.wal
-        let (first, last) = (wal.segment(of: found.startLSN), wal.segment(of: LSN(max(end.rawValue, 1) - 1)))
-        guard first <= last else { return [] }
-        let page = wal.header.pageSize
-        return (first...last).compactMap { segment in
-            guard let name = wal.fileName(of: segment) else { return nil }
-            let rest = (end.rawValue - wal.start(of: segment).rawValue + page - 1) / page * page
-            return (name, Int(min(wal.segmentSize, segment == last ? rest : wal.segmentSize)))
         }
     }
 

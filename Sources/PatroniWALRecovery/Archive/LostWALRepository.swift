@@ -164,6 +164,8 @@ package struct LostWALRepository: Sendable {
         return messages
     }
 
+    var usedBytes: Int { storedRecords().reduce(0) { $0 + Self.size(of: $1.0) } }
+
     private static func size(of directory: FilePath) -> Int {
         ((try? FileReading.entryNames(in: directory)) ?? []).reduce(0) {
             $0 + FileReading.allocatedSize(of: directory.appending($1))
