@@ -33,6 +33,7 @@ extension Member {
         out["rebuild"] = rebuild?.json
         out["invalidated_slots"] = slotsWithoutPosition.map { .array($0.map(JSON.string)) }
         out["diverged"] = hasDivergedFromSource.map(JSON.bool)
+        out["sync_opt_out"] = hasOptedOutOfSync.map(JSON.bool)
         out["instance"] = instance?.json
         out["contender"] = conflictingInstance?.json
         return out
@@ -81,6 +82,7 @@ extension Member {
         rebuild = object["rebuild"].flatMap(RebuildProgress.init(json:))
         slotsWithoutPosition = object["invalidated_slots"]?.array?.compactMap(\.string)
         hasDivergedFromSource = object["diverged"]?.bool
+        hasOptedOutOfSync = object["sync_opt_out"]?.bool
         instance = object["instance"].flatMap(AgentInstance.init(json:))
         conflictingInstance = object["contender"].flatMap(AgentInstance.init(json:))
         pod = object[MemberPod.fieldName]?.object.map { MemberPod($0) }

@@ -49,6 +49,8 @@ package struct Member: Sendable, Hashable, Codable {
     package var slotsWithoutPosition: [String]?
     /// True on a standby leader whose WAL has diverged from its source, and otherwise nil.
     package var hasDivergedFromSource: Bool?
+    /// True if the member publishes the tag `nosync` only because it is about to stop PostgreSQL, and otherwise nil.
+    package var hasOptedOutOfSync: Bool?
     /// Nil unless the DCS is Kubernetes. The member does not publish this field.
     package var pod: MemberPod?
 
@@ -59,7 +61,7 @@ package struct Member: Sendable, Hashable, Codable {
         case site, scheduledRestart, isPaused, fencingMechanisms = "guards", sealedFailoverStatus = "sealing", instance,
             conflictingInstance =
             "contender", upgradeProtocolVersion = "upgradeProtocol"
-        case rebuild, slotsWithoutPosition = "invalidatedSlots", pod, hasDivergedFromSource
+        case rebuild, slotsWithoutPosition = "invalidatedSlots", pod, hasDivergedFromSource, hasOptedOutOfSync
     }
 
     package init(name: MemberName) { self.name = name }

@@ -42,13 +42,14 @@ extension SynchronousReplication {
 
         /// In strict mode without a better standby, returns whether the members in `/sync` stay listed, so that they can be
         /// promoted when they return (V5-041). They leave if another of the `working` members has to confirm commits. They
-        /// also leave if one of them publishes `nosync`, as a member does whose data has been replaced.
+        /// also leave if one of them publishes `nosync`, as a member does whose data has been replaced, unless it is only stopping.
         func keepsListedMembers(whileStreaming working: [MemberName]) -> Bool {
             let listed = sync.includingFallback
             guard sync.leader?.matches(me) == true, !settings.usesWildcardInStrictMode,
                 members.allSatisfy({
                     !listed.hasStandby($0.name)
-                        || $0.tags.canBeSynchronous && (sync.fallback != nil || sitePolicy.allows($0.site))
+                        || ($0.tags.canBeSynchronous || $0.hasOptedOutOfSync == true)
+                            && (sync.fallback != nil || sitePolicy.allows($0.site))
                 })
             else { return false }
             return working.isEmpty || working.count(where: sync.hasStandby) >= max(1, sync.standbys.count - sync.quorum)

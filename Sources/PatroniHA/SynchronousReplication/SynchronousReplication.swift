@@ -148,7 +148,9 @@ package struct SynchronousReplication: Sendable, Hashable {
         lacksRequiredStandby = picked.isEmpty && unlisted == nil
         let working = (unlisted?.names ?? []).filter { !stalled.contains($0.lowercasedApplicationName) }
         if input.keepsListedMembers(whileStreaming: working) {
-            keepsFallback = lacksRequiredStandby && input.sync.fallback != nil
+            // An operator can override the setting, and commits then need no standby.
+            let areCommitsBlocked = lacksRequiredStandby && !namesCache.parse(input.status.standbyNames).names.isEmpty
+            keepsFallback = areCommitsBlocked && input.sync.fallback != nil
             if !input.sync.standbys.isEmpty {
                 let step = nextStep(input, towards: input.sync.standbys)
                 return step == .waitForStandbys ? .noChangeNeeded : step

@@ -43,7 +43,7 @@ final class SyncStandbyOptOut {
     func request(publishMember: (_ deadline: Moment) async -> WriteOutcome) async {
         guard settings.managesSynchronousStandbys, !(settings.isPaused && requests.isShuttingDown),
             config.local.tags.canBeSynchronous, postgres.status.running != nil,
-            isSynchronousStandby(in: cluster.current), await !isLastStandbyInStrictMode()
+            isSynchronousStandby(in: cluster.current), !isLastStandbyInStrictMode(in: cluster.current)
         else { return }
         isRequested = true
         let deadline = now + settings.loopWait * 2
@@ -59,7 +59,7 @@ final class SyncStandbyOptOut {
                     """
                 )
             }
-            if !isSynchronousStandby(in: state) { return }
+            if !isSynchronousStandby(in: state) || isLastStandbyInStrictMode(in: state) { return }
             await time.sleep(until: now + .milliseconds(500))
         }
         log.warning("the leader has not chosen another synchronous standby in time. Stopping PostgreSQL anyway")
@@ -69,11 +69,8 @@ final class SyncStandbyOptOut {
     func withdraw() { isRequested = false }
 
     /// Commits block without such a standby anyway, and it can be promoted later only if it stays in `/sync` (V5-041).
-    private func isLastStandbyInStrictMode() async -> Bool {
-        guard settings.isSynchronousModeStrict, !settings.usesWildcardInStrictMode,
-            // The cached state can predate the shutdown of another standby.
-            let state = (try? await dcs.readCluster(by: now + settings.retryTimeout)) ?? cluster.current
-        else { return false }
+    private func isLastStandbyInStrictMode(in state: Cluster?) -> Bool {
+        guard settings.isSynchronousModeStrict, !settings.usesWildcardInStrictMode, let state else { return false }
         let policy = CrossSitePolicy(settings.crossSiteMode, primarySite: state.leaderMember?.site)
         return !state.members.contains {
             $0.name != me && $0.name != state.leaderName && $0.tags.canBeSynchronous && policy.allows($0.site)

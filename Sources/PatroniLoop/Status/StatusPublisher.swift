@@ -114,6 +114,7 @@ final class StatusPublisher {
         member.awaitsCheckpointAfterPromotion = server.needsCheckpointAfterPromotion && memberStatus.role == .primary
         member.tags =
             syncOptOut.isRequested || cloneGuard.isListedForPreviousData ? local.tags.withNoSyncTag : local.tags
+        if syncOptOut.isRequested, !cloneGuard.isListedForPreviousData { member.hasOptedOutOfSync = true }
         member.isPaused = settings.isPaused
         member.fencingMechanisms = leaseGuard.statusSummary
         member.sealedFailoverStatus = seals.publishedState

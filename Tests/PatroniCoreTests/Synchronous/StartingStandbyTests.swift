@@ -99,6 +99,18 @@ import Testing
     }
 
     @Test(arguments: modes)
+    func `in strict mode a stopping standby stays listed if its replacement stops too`(mode: SynchronousMode) throws {
+        var leader = Leader(mode)
+        try leader.settle([.replica("beta")], streaming: ["beta"])
+        var stopping = Member.replica("beta").tagged("nosync")
+        stopping.hasOptedOutOfSync = true
+        for streaming in [["beta"], []] as [[MemberName]] {
+            try leader.settle([stopping, .replica("gamma")], streaming: streaming)
+            #expect(leader.listed == ["beta"])
+        }
+    }
+
+    @Test(arguments: modes)
     func `in strict mode the last standby stays listed until another member streams`(mode: SynchronousMode) throws {
         var leader = Leader(mode)
         try leader.settle([.replica("beta")], streaming: ["beta"])

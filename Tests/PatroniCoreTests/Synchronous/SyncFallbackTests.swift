@@ -137,16 +137,20 @@ import Testing
     }
 
     @Test func `in strict mode, the fallback is kept until a member streams or is rebuilt`() {
-        func isKept(streams: [StandbyStream] = [], members: [Member] = []) -> Bool {
+        func isKept(streams: [StandbyStream] = [], members: [Member] = [], names: SynchronousNames = .placeholder())
+            -> Bool
+        {
             var input = SynchronousReplication.StepInput.make(streams: streams, members: members) {
                 $0.isSynchronousModeStrict = true
             }
             input.sync.fallback = SyncFallback(formerLeader: "beta", newLeader: "alpha", confirming: [])
+            input.status.standbyNames = names.settingValue ?? ""
             var replication = SynchronousReplication()
             _ = replication.nextStep(input)
             return replication.keepsFallback
         }
         #expect(isKept())
+        #expect(!isKept(names: .noStandby))
         #expect(!isKept(streams: [.of("gamma")], members: [.replica("gamma")]))
         #expect(!isKept(members: [Member.replica("beta").tagged("nosync")]))
     }
