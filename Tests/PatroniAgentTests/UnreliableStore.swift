@@ -10,6 +10,8 @@ import Synchronization
 enum Line: Sendable {
     case healthy
     case slow(Duration)
+    /// Like ``slow(_:)``, but a request with less time fails.
+    case needs(Duration)
     /// The leader lock is released immediately, but the response takes a second.
     case delaysReleaseResponse
     /// Nothing gets through.
@@ -51,6 +53,10 @@ final class UnreliableStore: DCSClient {
         case .slow(let delay):
             await time.sleep(until: time.now + delay)
             return await work()
+        case .needs(let delay):
+            let end = time.now + delay
+            await time.sleep(until: min(end, deadline))
+            return end > deadline ? lost : await work()
         case .silent:
             await time.sleep(until: deadline)
             return lost

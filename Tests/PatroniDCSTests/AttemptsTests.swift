@@ -25,6 +25,13 @@ import Testing
         }
     }
 
+    @Test func `an attempt gets more time than the last response has needed`() {
+        var attempts = RetrySchedule<String>(attemptsPerServerByServerCount: [3], by: at(6))
+        #expect(step(&attempts, 0) == "find until 3000")
+        attempts.beginRound(["a"], at: at(0), lastResponseTime: .seconds(3))
+        #expect(step(&attempts, 0) == "a until 4500")
+    }
+
     @Test func `every server is asked once, then all of them wait`() {
         var attempts = RetrySchedule<String>(attemptsPerServerByServerCount: [1], by: at(10))
         #expect(step(&attempts, 0) == "find until 5000")

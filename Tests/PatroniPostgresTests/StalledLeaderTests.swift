@@ -19,21 +19,21 @@ import Testing
             var leader = Member(name: "alpha")
             leader.connectionURL = "postgres://\(primary.endpoint)/postgres"
             leader.apiURL = "http://127.0.0.1:\(TestPorts.next())/patroni"
-            #expect(await monitor.isServerRunning(onLeader: leader, by: soon()))
+            #expect(await monitor.isServerRunning(onLeader: leader, silentSince: time.now, by: soon()))
 
             let postmaster = try await primary.postmaster()
             _ = try postmaster.process.send(SIGSTOP)
             #expect(await !monitor.isReachable(leader, by: soon(1)))
-            #expect(await monitor.isServerRunning(onLeader: leader, by: soon(3)))
+            #expect(await monitor.isServerRunning(onLeader: leader, silentSince: time.now, by: soon(3)))
 
             // In a paused container, the agent's port accepts connections too. The fencer acts when the container resumes.
             var paused = leader
             paused.apiURL = "http://\(primary.endpoint)/patroni"
-            #expect(await !monitor.isServerRunning(onLeader: paused, by: soon(1)))
+            #expect(await !monitor.isServerRunning(onLeader: paused, silentSince: time.now, by: soon(1)))
 
             _ = try postmaster.process.send(SIGCONT)
             try await primary.stop()
-            #expect(await !monitor.isServerRunning(onLeader: leader, by: soon()))
+            #expect(await !monitor.isServerRunning(onLeader: leader, silentSince: time.now, by: soon()))
         }
     }
 }

@@ -31,6 +31,7 @@ actor ConsulGateway: DCSGateway {
     static let name = "consul"
     /// Divides the timeout between two attempts, so that one hanging connection cannot use up the whole timeout.
     static let attemptsPerServerByServerCount = [2]
+    var lastResponseTime = Duration.zero
     nonisolated let http: HTTPTransport
     nonisolated let time: any TimeSource
     nonisolated let logger: Logger

@@ -28,6 +28,7 @@ struct Etcd2Request: Sendable {
 
 actor Etcd2Gateway: EtcdClient {
     static let name = "etcd"
+    var lastResponseTime = Duration.zero
     nonisolated let http: HTTPTransport
     nonisolated let time: any TimeSource
     nonisolated let logger: Logger

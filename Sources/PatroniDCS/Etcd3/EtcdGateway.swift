@@ -18,6 +18,7 @@ struct EtcdResponse: Sendable {
 
 actor EtcdGateway: EtcdClient {
     static let name = "etcd3"
+    var lastResponseTime = Duration.zero
     nonisolated let http: HTTPTransport
     nonisolated let time: any TimeSource
     nonisolated let logger: Logger

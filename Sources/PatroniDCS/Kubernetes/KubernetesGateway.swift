@@ -26,6 +26,7 @@ actor KubernetesGateway: DCSGateway {
     /// Divides the timeout so that a single API server gets two attempts, and each of several API servers gets one
     /// attempt. The values are the same as in Patroni (DCS-173).
     static let attemptsPerServerByServerCount = [2, 1]
+    var lastResponseTime = Duration.zero
     nonisolated let time: any TimeSource
     nonisolated let logger: Logger
     let connectionSettings: KubernetesConnectionSettings

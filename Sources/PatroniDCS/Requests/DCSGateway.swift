@@ -14,6 +14,8 @@ protocol DCSGateway: Actor {
     /// The number of attempts per server that must fit into the timeout. The first element applies if there is one
     /// server, the second if there are two, and so on. See ``RetrySchedule``.
     static var attemptsPerServerByServerCount: [Int] { get }
+    /// How long the last successful urgent request has taken.
+    var lastResponseTime: Duration { get set }
     nonisolated var time: any TimeSource { get }
     nonisolated var logger: Logger { get }
 
@@ -43,10 +45,12 @@ extension DCSGateway {
                 switch step {
                 case .findServers(let end):
                     let servers = try await serversToTry(isRetry: attempts.failedRounds > 0, by: end)
-                    attempts.beginRound(servers, at: time.now)
+                    attempts.beginRound(servers, at: time.now, lastResponseTime: lastResponseTime)
                     isFirst = true
                 case .send(let server, let end):
+                    let sent = time.now
                     let response = try await send(server, end)
+                    if isUrgent { lastResponseTime = time.now - sent }
                     // Change the preferred server only after the first server has failed. If the first server
                     // responded, leave the preference alone, because a concurrent request might have just changed it.
                     if !isFirst { makePreferredServer(server) }

@@ -66,11 +66,13 @@ struct RetrySchedule<Server: Sendable>: Sendable {
         return .send(server, until: end)
     }
 
-    mutating func beginRound(_ servers: [Server], at now: Moment) {
+    /// An attempt gets more time than the last response has needed. A DCS that is slow as a whole would otherwise never respond
+    /// within its share of the deadline.
+    mutating func beginRound(_ servers: [Server], at now: Moment, lastResponseTime: Duration = .zero) {
         remainingServers = servers[...]
         let count = max(1, servers.count)
         attemptTimeout = max(
-            .seconds(1),
+            .seconds(1), lastResponseTime * 1.5,
             (deadline - now)
                 / (count * attemptsPerServerByServerCount[min(count, attemptsPerServerByServerCount.count) - 1]))
     }

@@ -14,6 +14,7 @@ import PatroniSupport
 actor ZooKeeperGateway: DCSGateway {
     static let name = "zookeeper"
     static let attemptsPerServerByServerCount = [2]
+    var lastResponseTime = Duration.zero
     nonisolated let time: any TimeSource
     nonisolated let logger: Logger
     private let settings: ZooKeeperSettings

@@ -79,11 +79,19 @@ package struct LeaderFailureDetector: Sendable, Hashable {
     package var nextPostgresProbeAt: Moment? {
         guard leader != nil else { return nil }
         return switch probeResult {
-        case .notProbed: silenceBeganAt + Heartbeat.noTakeoverPromiseDuration / 2
+        case .notProbed: heartbeatOverdueAt
         // Keep probing an unreachable PostgreSQL, because it might come back without its agent.
         case .unreachable(let at): at + Heartbeat.noTakeoverPromiseDuration / 2
         case .alive(let again): again
         }
+    }
+
+    /// From this time on, a replication message proves that the leader's PostgreSQL has outlasted its heartbeats.
+    package var heartbeatOverdueAt: Moment { silenceBeganAt + Heartbeat.noTakeoverPromiseDuration / 2 }
+
+    /// Returns the deadline of a probe. A login can be slow, so it gets the rest of the silence.
+    package func probeDeadline(at now: Moment) -> Moment {
+        max(now + Heartbeat.noTakeoverPromiseDuration / 2, silenceBeganAt + heartbeatSilenceTimeout)
     }
 
     /// Returns the leader if its agent or at least its PostgreSQL is reachable.

@@ -51,7 +51,8 @@ final class FactFetcher {
             guard let member = cluster.lastKnownMember(name) ?? saved else {
                 return .isFormerLeaderServerRunning(false)
             }
-            return .isFormerLeaderServerRunning(await monitor.isServerRunning(onLeader: member, by: now + .seconds(2)))
+            return .isFormerLeaderServerRunning(
+                await monitor.isServerRunning(onLeader: member, silentSince: now, by: now + .seconds(2)))
         case .upstreamSettingsCheck(let target):
             let (upstream, deadline) = (cluster.upstream(for: target, settings), now + Timeouts.query)
             let state = await withDeadline(deadline + Timeouts.queryOverrunGrace, time: time) { [replication] in

@@ -24,6 +24,8 @@ final class HeartbeatService {
     private var isWritingSuccessors = false
     /// When this member last wrote `/sync` or `successors` successfully.
     private var listWrittenAt: Moment?
+    /// The writes since then that have had no response.
+    private var unconfirmedWriteCount = 0
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
@@ -250,10 +252,18 @@ final class HeartbeatService {
         _ list: TakeoverList, outcome: WriteOutcome, isolation: isolated any Actor = #isolation
     ) async {
         takeoverLists.recordWrite(list, outcome)
-        if outcome.isWritten { listWrittenAt = now }
+        if outcome.isWritten { (listWrittenAt, unconfirmedWriteCount) = (now, 0) }
+        if outcome.isUnknown { unconfirmedWriteCount += 1 }
         if list.key == .successors { fencing.refreshDeadlines(isSuspended: suspension.isPostgresSuspended) }
         if suspension.requiredSince != nil { await suspendOrResumeAsPromisesRequire() }
         if outcome.isWritten, isRunning, lease.allowsWrites, takeoverLists.allowsSealing { await sendHeartbeats() }
+    }
+
+    /// A short timeout gets past a hung DCS server. It grows if the DCS is slow, because only a confirmed write ends a
+    /// suspension.
+    private func writeTimeout(atFirst first: Duration) -> Duration {
+        let needed = max(first * (1 << min(unconfirmedWriteCount, 8)), lease.lastRequestDuration)
+        return max(first, min(needed, settings.retryTimeout))
     }
 
     /// Writes the `successors` key in the background if the list has changed or `force` is true. The new key version
@@ -275,7 +285,7 @@ final class HeartbeatService {
         isWritingSuccessors = true
         Task {
             let outcome = await takeoverLists.writeSuccessors(
-                desired, replacing: list, by: now + list.heartbeatSilenceTimeout / 2)
+                desired, replacing: list, by: now + writeTimeout(atFirst: list.heartbeatSilenceTimeout / 2))
             isWritingSuccessors = false
             if outcome == .conflict { wakeUp.wake(.dcsChanged) }
             await handleTakeoverListWrite(desired, outcome: outcome, isolation: isolation)
@@ -293,7 +303,8 @@ final class HeartbeatService {
         Task {
             let state = sync.unversioned.recording(settings.crossSiteMode)
             let outcome = await dcs.writeSync(
-                state, ifVersion: sync.version, by: sent + Heartbeat.noTakeoverPromiseDuration / 2)
+                state, ifVersion: sync.version,
+                by: sent + writeTimeout(atFirst: Heartbeat.noTakeoverPromiseDuration / 2))
             isRewritingSyncKey = false
             syncPlanner.recordWrite(of: state, outcome)
             switch outcome {

@@ -80,13 +80,11 @@ final class LeaderMonitor {
         isProbingLeaderPostgres = true
         Task {
             _ = isolation
-            let (deadline, archiveDeadline) = (
-                now + Heartbeat.noTakeoverPromiseDuration / 2, now + settings.archiveProbeTimeout
-            )
+            let (deadline, archiveDeadline) = (detector.probeDeadline(at: now), now + settings.archiveProbeTimeout)
             let archiveProbe = Task { [archiver, isArchiveResponsive] in
                 isArchiveResponsive == true ? true : await archiver.isArchiveResponsive(by: archiveDeadline)
             }
-            if await monitor.isServerRunning(onLeader: member, by: deadline) {
+            if await monitor.isServerRunning(onLeader: member, silentSince: detector.heartbeatOverdueAt, by: deadline) {
                 archiveProbe.cancel()
                 detector.recordProbe(isServerAlive: true, at: now)
             } else {

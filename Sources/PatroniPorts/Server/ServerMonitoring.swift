@@ -29,8 +29,9 @@ package protocol ServerMonitoring: Sendable {
     /// Returns whether the PostgreSQL server of another member responds. An error message counts as a response.
     func isReachable(_ member: Member, by deadline: Moment) async -> Bool
     /// Returns whether the server of a leader that sends no heartbeats is known to be running. That includes a stalled
-    /// server whose agent has exited, because nothing would stop its writes if it continued.
-    func isServerRunning(onLeader leader: Member, by deadline: Moment) async -> Bool
+    /// server whose agent has exited, because nothing would stop its writes if it continued, and a server that has
+    /// sent a replication message after `silentSince`.
+    func isServerRunning(onLeader leader: Member, silentSince: Moment, by deadline: Moment) async -> Bool
     /// Returns the shutdown checkpoint, or nil until `pg_control` records a clean shutdown. PostgreSQL writes that record before
     /// the postmaster exits (HA-013, HA-320).
     func shutdownCheckpoint(by deadline: Moment) async -> ShutdownCheckpoint?

@@ -283,8 +283,12 @@ final class ServerMonitor {
     /// counts as reachable. If the connection attempt gets no response, the server still counts as reachable if the
     /// local WAL receiver has received a message since the attempt began.
     func isReachable(_ member: Member, by deadline: Moment) async -> Bool {
+        await isReachable(member, acceptingMessagesAfter: time.now, by: deadline)
+    }
+
+    private func isReachable(_ member: Member, acceptingMessagesAfter start: Moment, by deadline: Moment) async -> Bool
+    {
         guard let endpoint = member.endpoint else { return false }
-        let start = time.now
         let connection = instance.settings.replicationConnection(to: endpoint)
         do throws(SQLError) {
             let opened = try await SQLConnection.open(connection, by: deadline - .milliseconds(100), time: time)
@@ -301,11 +305,11 @@ final class ServerMonitor {
         }
     }
 
-    func isServerRunning(onLeader leader: Member, by deadline: Moment) async -> Bool {
+    func isServerRunning(onLeader leader: Member, silentSince: Moment, by deadline: Moment) async -> Bool {
         // The probes run concurrently and end together, so that the failover of a dead host takes no longer.
         async let isUnmanaged = UnmanagedServerProbe.isListeningWithoutAgent(
             leader, by: deadline - .milliseconds(100), time: time)
-        if await isReachable(leader, by: deadline) { return true }
+        if await isReachable(leader, acceptingMessagesAfter: silentSince, by: deadline) { return true }
         return await isUnmanaged
     }
 

@@ -158,8 +158,8 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
     func probeWrite(_ kind: WriteProbeKind, by deadline: Moment) async -> WriteReport? {
         await inner.probeWrite(kind, by: deadline)
     }
-    func isServerRunning(onLeader leader: Member, by deadline: Moment) async -> Bool {
-        await inner.isServerRunning(onLeader: leader, by: deadline)
+    func isServerRunning(onLeader leader: Member, silentSince: Moment, by deadline: Moment) async -> Bool {
+        await inner.isServerRunning(onLeader: leader, silentSince: silentSince, by: deadline)
     }
     func isReachable(_ member: Member, by deadline: Moment) async -> Bool {
         await inner.isReachable(member, by: deadline)

@@ -228,7 +228,7 @@ extension SimulatedServer {
     func stopWALReceiver(by deadline: Moment) async throws(JobFailure) { try await follow(.nobody, restart: false) }
 
     /// The model has no TCP handshake, so it never detects a stalled server. The rules must be safe in that case too.
-    func isServerRunning(onLeader leader: Member, by deadline: Moment) async -> Bool {
+    func isServerRunning(onLeader leader: Member, silentSince: Moment, by deadline: Moment) async -> Bool {
         await isReachable(leader, by: deadline)
     }
 

@@ -116,6 +116,18 @@ private final class PromisingPeers: PeerClient {
         await node.store.close()
     }
 
+    @Test func `a slow DCS ends the suspension for a standby that does not respond`() async throws {
+        let (rig, peers) = (try await Rig(), PromisingPeers())
+        let (node, loop) = try await startLeader(in: rig, peers: peers)
+        node.store.line = .needs(.milliseconds(1500))
+        peers.respond(with: nil)
+        try await rig.eventually("the suspension") { loop.leadership.suspension.isSuspensionRequiredOrInEffect }
+        await rig.time.sleep(until: rig.time.now + .seconds(5))
+        #expect(!loop.leadership.suspension.isSuspensionRequiredOrInEffect)
+        loop.leadership.leaseKeeper.endLeaseWithoutReleasingLock()
+        await node.store.close()
+    }
+
     @Test func `the fencer spares a suspended primary whose processes are slow to stop`() async throws {
         let (rig, peers, fencer) = (try await Rig(), PromisingPeers(), HeardGuard(hasFencer: true))
         let node = try await rig.node("alpha", dcs: #", "sealed_failover": "always", "ttl": 300"#)
