@@ -44,6 +44,26 @@ import Testing
         }
     }
 
+    @Test func `a former primary that rejects both of the agent's passwords leaves its isolation`() async throws {
+        let member = try TestMember("only") {
+            $0.hbaLines = [
+                "host replication all 127.0.0.1/32 scram-sha-256", "host all all 127.0.0.1/32 scram-sha-256",
+            ]
+        }
+        try await withMembers(member) {
+            try await member.bootstrap()
+            try await member.value("ALTER ROLE replicator PASSWORD 'old'; ALTER ROLE admin PASSWORD 'old'")
+            try await member.crash()
+
+            let server = try await member.database().server
+            try await server.postmaster.start(.standby(.nobody), timeout: .seconds(60))
+            try await eventually("a running replica") {
+                await server.monitor.observe(leaderTimeline: nil, by: soon()).status.loginRefusal?.cause == .credentials
+            }
+            #expect(!FormerPrimaryRecovery.isPending(in: member.server.files))
+        }
+    }
+
     @Test func `a truncation without full page writes before the first checkpoint is recovered`() async throws {
         let member = try TestMember("only") { $0.parameters["full_page_writes"] = "off" }
         try await withMembers(member) {

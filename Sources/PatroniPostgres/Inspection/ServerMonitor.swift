@@ -18,6 +18,7 @@ final class ServerMonitor {
     private let instance: LocalInstance
     private let tracker: PostmasterTracker
     private let connections: ServerConnections
+    private let writer: ConfigurationWriter
     private let time: any TimeSource
     private let apiReader: APIStatusReader
     private let controller: PostmasterController
@@ -59,6 +60,7 @@ final class ServerMonitor {
         cleanShutdown = CleanShutdownExaminer(base)
         tracker = base.tracker
         connections = base.connections
+        writer = base.writer
         time = base.time
         self.apiReader = apiReader
         self.controller = controller
@@ -198,6 +200,13 @@ final class ServerMonitor {
         // expected to listen.
         if response == .starting { return response }
         await configuration.rewriteAuthenticationFilesOnce()
+        // A replica receives changed passwords from its upstream, which the rules set only on a running server.
+        if let recovery = writer.writtenRecoverySettings, recovery.upstream == nil,
+            var server = await snapshotWait.observe(postmaster, isRejectingLogins: true, by: deadline)
+        {
+            server.loginRefusal = refusal
+            return .running(server)
+        }
         return .unresponsive(refusal.description)
     }
 

@@ -48,8 +48,13 @@ final class SnapshotWaitProbe {
     }
 
     /// Returns the status of such a replica. Returns nil if the server is in any other state, or at the deadline.
-    func observe(_ postmaster: Postmaster, by deadline: Moment) async -> RunningServer? {
-        guard let replica = await findWaitingReplica(postmaster, by: deadline) else { return nil }
+    ///
+    /// - Parameter isRejectingLogins: Whether the replica accepts connections, but none of the agent.
+    func observe(_ postmaster: Postmaster, isRejectingLogins: Bool = false, by deadline: Moment) async -> RunningServer?
+    {
+        guard let replica = await findWaitingReplica(postmaster, isReady: isRejectingLogins, by: deadline) else {
+            return nil
+        }
         return await offPool(by: deadline, time: time) { replica.scanWAL {} } ?? nil
     }
 
@@ -70,8 +75,12 @@ final class SnapshotWaitProbe {
         }
     }
 
-    private func findWaitingReplica(_ postmaster: Postmaster, by deadline: Moment) async -> WaitingReplica? {
-        guard await postmaster.status(by: deadline) == (isLoginBlocked ? .ready : .starting) else { return nil }
+    private func findWaitingReplica(_ postmaster: Postmaster, isReady: Bool = false, by deadline: Moment) async
+        -> WaitingReplica?
+    {
+        guard await postmaster.status(by: deadline) == (isReady || isLoginBlocked ? .ready : .starting) else {
+            return nil
+        }
         if observedPID != postmaster.pid { (observedPID, firstSeen, hasReachedEndOfWAL) = (postmaster.pid, [:], false) }
         let processes = await postmaster.children()
         let isStreaming = processes.contains { $0.isWALReceiver && $0.sentLSN != nil }
