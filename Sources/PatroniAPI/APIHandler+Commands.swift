@@ -197,9 +197,11 @@ extension APIHandler {
             await backend.handleStepDown(of: MemberName(name), leaseID: body["lease"]?.string)
             return .text(200, "Heard")
         }
-        let version = body["sync_version"]?.string.map { KeyVersion($0) }
-        let lsn = body["xlog_location"]?.int.flatMap(LSN.init(number:))
-        return switch await backend.handleHeartbeat(from: MemberName(name), on: version, at: lsn) {
+        let heartbeat = HeartbeatMessage(
+            leader: MemberName(name), takeoverListVersion: body["sync_version"]?.string.map { KeyVersion($0) },
+            lsn: body["xlog_location"]?.int.flatMap(LSN.init(number:)),
+            remainingPromise: .milliseconds(Int32(clamping: body["remaining_promise_ms"]?.int ?? 0)))
+        return switch await backend.handle(heartbeat) {
         case .promisedNoTakeover(let span):
             .text(
                 200, "Heard",

@@ -161,8 +161,8 @@ package actor Agent {
 
     // MARK: Requests from other members
 
-    package func handleHeartbeat(from leader: MemberName, version: KeyVersion?, lsn: LSN?) -> HeartbeatResponse {
-        loop.leadership.heartbeats.handleHeartbeat(from: leader, version: version, lsn: lsn)
+    package func handle(_ heartbeat: HeartbeatMessage) -> HeartbeatResponse {
+        loop.leadership.heartbeats.handle(heartbeat)
     }
 
     /// The leader whose heartbeats this member is receiving. On the leader, it is this member.

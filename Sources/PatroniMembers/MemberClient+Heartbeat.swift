@@ -7,12 +7,12 @@ import PatroniPorts
 import PatroniSupport
 
 extension MemberClient {
-    package func sendHeartbeat(
-        of leader: MemberName, on version: KeyVersion?, at lsn: LSN?, to member: Member, by deadline: Moment
-    ) async -> HeartbeatResponse? {
-        var body: JSONObject = ["name": .string(leader.text)]
-        body["sync_version"] = version.map { .string($0.text) }
-        body["xlog_location"] = lsn.map { .int($0.number) }
+    package func send(_ heartbeat: HeartbeatMessage, to member: Member, by deadline: Moment) async -> HeartbeatResponse?
+    {
+        var body: JSONObject = ["name": .string(heartbeat.leader.text)]
+        body["sync_version"] = heartbeat.takeoverListVersion.map { .string($0.text) }
+        body["xlog_location"] = heartbeat.lsn.map { .int($0.number) }
+        body["remaining_promise_ms"] = .int(heartbeat.remainingPromise.inNanoseconds / 1_000_000)
         guard let response = try? await send(.post, to: member, "heartbeat", body: body, by: deadline) else {
             return nil
         }

@@ -76,7 +76,7 @@ package protocol APIBackend: Sendable {
     func handleFailsafe(_ notice: FailsafeRequest) async -> FailsafeConsent
     /// Handles a heartbeat from the leader. `version` is the version of the takeover list (the standbys that can take
     /// over in a sealed failover) that the leader relies on.
-    func handleHeartbeat(from leader: MemberName, on version: KeyVersion?, at lsn: LSN?) async -> HeartbeatResponse
+    func handle(_ heartbeat: HeartbeatMessage) async -> HeartbeatResponse
     /// Handles the notification that the leader has stopped PostgreSQL and is releasing the leader lock.
     func handleStepDown(of leader: MemberName, leaseID: String?) async
     /// Runs a check for another agent, within two seconds.

@@ -14,12 +14,8 @@ package protocol PeerClient: Sendable {
     func probe(_ probe: MemberProbe, on member: Member, by deadline: Moment) async -> MemberProbe.Result?
     /// Fetches a JSON endpoint, such as `why`, from a member's REST API. Returns nil if there is no response.
     func fetchJSON(_ path: String, from member: Member, by deadline: Moment) async -> JSON?
-    /// Sends the leader's heartbeat to a member. `version` is the version of the takeover list (the standbys that can
-    /// take over in a sealed failover) that the leader relies on, and `lsn` the end of its WAL. Returns nil if there is no
-    /// response.
-    func sendHeartbeat(
-        of leader: MemberName, on version: KeyVersion?, at lsn: LSN?, to member: Member, by deadline: Moment
-    ) async -> HeartbeatResponse?
+    /// Sends the leader's heartbeat to a member. Returns nil if there is no response.
+    func send(_ heartbeat: HeartbeatMessage, to member: Member, by deadline: Moment) async -> HeartbeatResponse?
     /// Notifies the members that this leader has stopped PostgreSQL and is releasing the leader lock.
     func announceStepDown(of leader: MemberName, leaseID: String, to members: [Member], by deadline: Moment) async
     /// Notifies the Citus coordinator's leader of a change to a worker's primary. Returns false if there is no

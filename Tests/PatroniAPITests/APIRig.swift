@@ -134,8 +134,10 @@ final class NotingBackend: APIBackend {
         probe == .storage ? .init(isStorageWritable: true) : .init(agentID: "\(probe)")
     }
     func reachableLeader() async -> MemberName? { notes.withLock { $0.heard } }
-    func handleHeartbeat(from leader: MemberName, on version: KeyVersion?, at lsn: LSN?) async -> HeartbeatResponse {
-        note("heartbeat of \(leader)\(version.map { " on \($0)" } ?? "")\(lsn.map { " at \($0)" } ?? "")")
+    func handle(_ heartbeat: HeartbeatMessage) async -> HeartbeatResponse {
+        let (leader, version, lsn) = (heartbeat.leader, heartbeat.takeoverListVersion, heartbeat.lsn)
+        let promise = heartbeat.remainingPromise == .zero ? "" : " for \(heartbeat.remainingPromise.wholeSeconds) s"
+        note("heartbeat of \(leader)\(version.map { " on \($0)" } ?? "")\(lsn.map { " at \($0)" } ?? "")\(promise)")
         return notes.withLock { $0.heartbeat }
     }
 

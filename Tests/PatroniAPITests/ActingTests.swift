@@ -347,17 +347,19 @@ import Testing
             var member = Member(name: "p1")
             member.apiURL = "http://127.0.0.1:\(rig.port)/patroni"
             let deadline = time.now + .seconds(30)
+            let heartbeat = HeartbeatMessage(
+                leader: "p0", takeoverListVersion: KeyVersion(7), lsn: LSN(16), remainingPromise: .seconds(4))
             #expect(
-                await client.sendHeartbeat(of: "p0", on: KeyVersion(7), at: LSN(16), to: member, by: deadline)
+                await client.send(heartbeat, to: member, by: deadline)
                     == .promisedNoTakeover(.seconds(2)))
-            #expect(rig.backend.calls.last == "heartbeat of p0 on 7 at 0/10")
+            #expect(rig.backend.calls.last == "heartbeat of p0 on 7 at 0/10 for 4 s")
             rig.backend.change { $0.heartbeat = .sealed }
             #expect(
-                await client.sendHeartbeat(of: "p0", on: KeyVersion(7), at: LSN(16), to: member, by: deadline)
+                await client.send(heartbeat, to: member, by: deadline)
                     == .sealed)
             rig.backend.change { $0.heartbeat = .refusedBecauseOfOtherLeader }
             #expect(
-                await client.sendHeartbeat(of: "p0", on: KeyVersion(7), at: LSN(16), to: member, by: deadline)
+                await client.send(heartbeat, to: member, by: deadline)
                     == .refusedBecauseOfOtherLeader)
             #expect(await client.membersReaching("p0", among: [member], by: deadline) == [])
             rig.backend.change { $0.heard = "p0" }
@@ -365,7 +367,7 @@ import Testing
             // A Patroni has no such page.
             member.apiURL = "http://127.0.0.1:1/patroni"
             #expect(
-                await client.sendHeartbeat(of: "p0", on: KeyVersion(7), at: LSN(16), to: member, by: deadline) == nil)
+                await client.send(heartbeat, to: member, by: deadline) == nil)
             #expect(await client.membersReaching("p0", among: [member], by: deadline) == [])
             await client.shutdown()
         }

@@ -29,7 +29,7 @@ import Testing
             let failsafe = await client.requestFailsafeConsent(Self.notice, to: ["p1": url], by: deadline)
             result.accepted = [
                 await client.status(of: [member], by: deadline).allSatisfy { $0.server != .unreachable },
-                await client.sendHeartbeat(of: "p0", on: nil, at: nil, to: member, by: deadline)
+                await client.send(HeartbeatMessage(leader: "p0"), to: member, by: deadline)
                     == .promisedNoTakeover(Heartbeat.noTakeoverPromiseDuration),
                 await client.membersReaching("p0", among: [member], by: deadline) == ["p1"],
                 await client.isAlive(member, by: deadline),

@@ -34,10 +34,8 @@ struct ModelPeers: PeerClient {
         }
         return found
     }
-    func sendHeartbeat(
-        of leader: MemberName, on version: KeyVersion?, at lsn: LSN?, to member: Member, by deadline: Moment
-    ) async -> HeartbeatResponse? {
-        await world.agent(member.name)?.handleHeartbeat(from: leader, version: version, lsn: lsn)
+    func send(_ heartbeat: HeartbeatMessage, to member: Member, by deadline: Moment) async -> HeartbeatResponse? {
+        await world.agent(member.name)?.handle(heartbeat)
     }
     func announceStepDown(of leader: MemberName, leaseID: String, to members: [Member], by deadline: Moment) async {}
     func fetchJSON(_ path: String, from member: Member, by deadline: Moment) async -> JSON? { nil }

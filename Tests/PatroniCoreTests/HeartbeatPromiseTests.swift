@@ -71,11 +71,32 @@ import Testing
         #expect(!isRevoked && allowance.writeDeadline(for: "alpha") == after(3000))
     }
 
-    @Test func `the fencer follows the silence that the standbys have promised`() {
-        #expect(exposed().earliestTakeoverTime(from: "alpha") == after(2000))
+    @Test func `the leader relies on the whole silence that the standbys have promised`() {
+        #expect(exposed().writeDeadline(for: "alpha") == after(2000))
         let patient = exposed(span: .seconds(15))
-        #expect(patient.earliestTakeoverTime(from: "alpha") == after(14_700))
-        #expect(patient.writeDeadline(for: "alpha") == after(2000))
+        #expect(patient.writeDeadline(for: "alpha") == after(14_700))
+        #expect(patient.requiredStep(at: after(7000), me: "alpha") == .allowWrites)
+        #expect(patient.requiredStep(at: after(7500), me: "alpha") == .rewriteTakeoverList)
+        #expect(patient.requiredStep(at: after(14_400), me: "alpha") == .suspendWrites)
+        #expect(patient.remainingPromise(of: "beta", at: after(700)) == .seconds(14))
+    }
+
+    @Test func `one rewrite of the list is enough for a standby that has stopped responding`() {
+        var deadline = exposed(span: .seconds(5))
+        deadline.recordListWrite(TakeoverList(Self.sync), .written(KeyVersion(6)), receivedAt: after(2500))
+        #expect(deadline.beginHeartbeatRound(at: after(2500), by: "alpha") == nil)
+        #expect(deadline.requiredStep(at: after(2500), me: "alpha") == .allowWrites)
+    }
+
+    @Test func `a restarted standby keeps the promise on which the leader still relies`() {
+        var settings = ClusterSettings()
+        (settings.synchronousMode, settings.sealedFailoverSilence) = (.quorum, .seconds(2))
+        var detector = LeaderFailureDetector()
+        detector.recordHeartbeat(
+            from: "alpha", takeoverListVersion: KeyVersion(5), remainingPromise: .seconds(10), at: .start, settings)
+        detector.recordProbe(isServerAlive: false, at: after(2000))
+        #expect(!detector.maySeal(on: TakeoverList(Self.sync), at: after(9999)))
+        #expect(detector.maySeal(on: TakeoverList(Self.sync), at: after(10_000)))
     }
 
     @Test func `a standby keeps its promise after the silence is lowered`() {

@@ -21,6 +21,24 @@ package enum Heartbeat {
     package static let fencingMargin: Duration = .milliseconds(100)
 }
 
+/// The content of a heartbeat.
+package struct HeartbeatMessage: Sendable, Hashable {
+    package var leader: MemberName
+    /// The version of the takeover list on which the recipient is allowed to seal. Nil allows no sealed failover.
+    package var takeoverListVersion: KeyVersion?
+    /// The end of the leader's WAL.
+    package var lsn: LSN?
+    /// How much longer the leader relies on the recipient's earlier promises, which a restarted agent has forgotten.
+    package var remainingPromise: Duration
+
+    package init(
+        leader: MemberName, takeoverListVersion: KeyVersion? = nil, lsn: LSN? = nil, remainingPromise: Duration = .zero
+    ) {
+        (self.leader, self.takeoverListVersion) = (leader, takeoverListVersion)
+        (self.lsn, self.remainingPromise) = (lsn, remainingPromise)
+    }
+}
+
 /// A member's response to a heartbeat.
 package enum HeartbeatResponse: Sendable, Hashable {
     case promisedNoTakeover(Duration)

@@ -91,10 +91,6 @@ package struct CombinedWriteDeadlines: Sendable, Hashable {
         Self.earlier(forSyncKey.writeDeadline(for: me), forSuccessorsKey.writeDeadline(for: me))
     }
 
-    package func earliestTakeoverTime(from me: MemberName) -> Moment? {
-        Self.earlier(forSyncKey.earliestTakeoverTime(from: me), forSuccessorsKey.earliestTakeoverTime(from: me))
-    }
-
     package func mustSuspendWrites(at now: Moment, me: MemberName) -> Bool {
         forSyncKey.requiredStep(at: now, me: me) == .suspendWrites
             || forSuccessorsKey.requiredStep(at: now, me: me) == .suspendWrites

@@ -35,10 +35,10 @@ package struct LeaderFailureDetector: Sendable, Hashable {
     package init() {}
 
     package mutating func recordHeartbeat(
-        from leader: MemberName, takeoverListVersion listVersion: KeyVersion?, at now: Moment,
-        _ settings: ClusterSettings
+        from leader: MemberName, takeoverListVersion listVersion: KeyVersion?, remainingPromise: Duration = .zero,
+        at now: Moment, _ settings: ClusterSettings
     ) {
-        let end = now + settings.heartbeatPromiseDuration
+        let end = now + max(settings.heartbeatPromiseDuration, remainingPromise)
         promisedNoTakeoverUntil = leader == self.leader ? max(promisedNoTakeoverUntil, end) : end
         (self.leader, silenceBeganAt, lastHeartbeatTakeoverListVersion, probeResult) = (
             leader, now, listVersion, .notProbed

@@ -28,6 +28,13 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
         case possibleSince(Moment)
     }
 
+    private struct Promise: Sendable, Hashable {
+        /// When the last heartbeat to which the standby has responded was sent.
+        var renewedAt: Moment
+        /// When the durations in the standby's responses end. It applies only to `/sync`, which does not store the silence.
+        var statedEnd: Moment
+    }
+
     private var takeoverRisk = TakeoverRisk.unknown
     /// The takeover list as last read from the DCS or written to it.
     package private(set) var takeoverList: TakeoverList
@@ -37,11 +44,8 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
     /// When this member noticed that the takeover list had been deleted from the DCS by someone else. Only a new leader
     /// can have deleted it.
     private var listMissingSince: Moment?
-    /// For each standby, by normalized member name, the time until which it has promised not to take over.
-    private var promiseExpiryByStandby: [String: Moment] = [:]
-    /// For each standby, when its promise not to take over expires, without the cap that `promiseExpiryByStandby`
-    /// applies. For `/sync`, the full promise lasts the standby's `sealed_failover_silence`.
-    private var uncappedPromiseExpiryByStandby: [String: Moment] = [:]
+    /// The promises not to take over, by normalized member name.
+    private var promises: [String: Promise] = [:]
     /// Responses to heartbeats that were sent before this moment are ignored.
     private var promisesRevokedBefore: Moment?
     /// The time by which the first standby must respond to a heartbeat, or nil if no heartbeats are being sent.
@@ -110,9 +114,9 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
         startFirstResponseTimeout(at: now)
         guard takeoverList.isLed(by: me), let listVersion = takeoverList.versionQualifiedByKey else { return nil }
         if !isEarlyTakeoverPossible {
-            // Do not send the list version until enough standbys have promised not to take over. Otherwise the write
-            // deadline would pass immediately and force another write of the list.
-            guard let end = requiredPromisesExpireAt, end > now else { return nil }
+            // Do not send the list version until enough standbys have recently promised not to take over. Otherwise
+            // another write of the list would be due immediately.
+            guard let end = requiredPromisesExpireAt, end - timeReservedForListRewrite > now else { return nil }
             takeoverRisk = .possibleSince(now)
         }
         return listVersion
@@ -121,13 +125,15 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
     package mutating func recordNoTakeoverPromise(by name: MemberName, for span: Duration, heartbeatSentAt sent: Moment)
     {
         guard sent >= promisesRevokedBefore ?? sent else { return }
-        promiseExpiryByStandby[name.lowercasedApplicationName] = max(
-            promiseExpiryByStandby[name.lowercasedApplicationName] ?? sent,
-            sent + min(span, Heartbeat.noTakeoverPromiseDuration))
-        if takeoverList.key == .sync {
-            uncappedPromiseExpiryByStandby[name.lowercasedApplicationName] = max(
-                uncappedPromiseExpiryByStandby[name.lowercasedApplicationName] ?? sent, sent + span - span / 50)
-        }
+        let end = sent + max(min(span, Heartbeat.noTakeoverPromiseDuration), Self.allowingForDrift(span))
+        let last = promises[name.lowercasedApplicationName]
+        promises[name.lowercasedApplicationName] = Promise(
+            renewedAt: max(last?.renewedAt ?? sent, sent), statedEnd: max(last?.statedEnd ?? end, end))
+    }
+
+    /// Returns how much longer this member relies on the standby's promise.
+    package func remainingPromise(of name: MemberName, at now: Moment) -> Duration {
+        promiseExpiry(of: name).map { max($0 - now, .zero) } ?? .zero
     }
 
     /// Records that a member rejected a heartbeat. If the local clock still shows that member's no-takeover promise as
@@ -136,17 +142,10 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
     package mutating func recordHeartbeatRefusal(by name: MemberName, heartbeatSentAt sent: Moment, at now: Moment)
         -> Bool
     {
-        let sameRound = sent + Heartbeat.noTakeoverPromiseDuration
-        guard let last = promiseExpiryByStandby[name.lowercasedApplicationName], last <= sameRound,
-            let end = promiseExpiry(of: name),
-            now < max(end, uncappedPromiseExpiryByStandby[name.lowercasedApplicationName] ?? end)
+        guard let last = promises[name.lowercasedApplicationName], last.renewedAt <= sent,
+            remainingPromise(of: name, at: now) > .zero
         else { return false }
-        promiseExpiryByStandby = promiseExpiryByStandby.filter {
-            $0.key != name.lowercasedApplicationName && $0.value >= sameRound
-        }
-        uncappedPromiseExpiryByStandby = uncappedPromiseExpiryByStandby.filter { [promiseExpiryByStandby] in
-            promiseExpiryByStandby[$0.key] != nil
-        }
+        promises = promises.filter { $0.key != name.lowercasedApplicationName && $0.value.renewedAt >= sent }
         promisesRevokedBefore = max(sent, promisesRevokedBefore ?? sent)
         return true
     }
@@ -154,13 +153,14 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
     /// Discards the standbys' promises not to take over. Call this when this member stops sending heartbeats because it
     /// is no longer the leader.
     package mutating func stopHeartbeats() {
-        (promiseExpiryByStandby, uncappedPromiseExpiryByStandby, firstHeartbeatResponseDeadline) = ([:], [:], nil)
+        (promises, firstHeartbeatResponseDeadline) = ([:], nil)
     }
 
     /// The time until which at least one member counts as reachable, based on its last heartbeat response. Asynchronous
     /// replicas count too. The value is nil if no heartbeats are being sent.
     package var inContactWithAnyMemberUntil: Moment? {
-        firstHeartbeatResponseDeadline.map { max($0, promiseExpiryByStandby.values.max() ?? $0) }
+        let last = promises.values.map { $0.renewedAt + Heartbeat.noTakeoverPromiseDuration }.max()
+        return firstHeartbeatResponseDeadline.map { max($0, last ?? $0) }
     }
 
     package func isInContactWithAnyMember(at now: Moment) -> Bool {
@@ -171,26 +171,20 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
 
     private var requiredPromiseCount: Int { takeoverList.standbys.count - takeoverList.quorum }
 
-    /// Returns when the standby's promise not to take over expires. For the `successors` list, the duration is reduced
-    /// by 2% to allow for clock drift. Promises for `/sync` last only two seconds, so the fixed safety margin covers
-    /// their drift.
+    /// The clocks of two hosts can run at different rates.
+    private static func allowingForDrift(_ span: Duration) -> Duration { span - span / 50 }
+
     private func promiseExpiry(of name: MemberName) -> Moment? {
-        guard let end = promiseExpiryByStandby[name.lowercasedApplicationName] else { return nil }
+        guard let promise = promises[name.lowercasedApplicationName] else { return nil }
         return takeoverList.key == .sync
-            ? end
-            : end - Heartbeat.noTakeoverPromiseDuration + takeoverList.heartbeatSilenceTimeout - takeoverList
-                .heartbeatSilenceTimeout / 50
+            ? promise.statedEnd : promise.renewedAt + Self.allowingForDrift(takeoverList.heartbeatSilenceTimeout)
     }
 
     /// The time at which too few standbys will still have a valid promise not to take over. The value is nil if there
     /// have never been enough promises.
     private var requiredPromisesExpireAt: Moment? {
-        lastMomentWithEnoughPromises(takeoverList.standbys.compactMap(promiseExpiry))
-    }
-
-    private func lastMomentWithEnoughPromises(_ ends: [Moment]) -> Moment? {
-        let kept = ends.sorted(by: >)
-        return requiredPromiseCount > 0 && kept.count >= requiredPromiseCount ? kept[requiredPromiseCount - 1] : nil
+        let ends = takeoverList.standbys.compactMap(promiseExpiry).sorted(by: >)
+        return requiredPromiseCount > 0 && ends.count >= requiredPromiseCount ? ends[requiredPromiseCount - 1] : nil
     }
 
     /// Returns when the primary must stop accepting writes. Returns nil if no member can take over before the lease
@@ -207,21 +201,6 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
         // The deadline is at least one promise duration after the first heartbeat, because no standby can take over
         // sooner.
         return max(began + Heartbeat.noTakeoverPromiseDuration, requiredPromisesExpireAt ?? began)
-    }
-
-    /// Returns when a takeover becomes possible, based on the full duration of the standbys' promises. A host that
-    /// resumes from a freeze before this time does not have to be fenced.
-    ///
-    /// Writes are still suspended at the earlier ``writeDeadline(for:)``. The reason is that `/sync` does not store the
-    /// timeout, so a standby whose agent restarts with a lower setting forgets the rest of its promise.
-    package func earliestTakeoverTime(from me: MemberName) -> Moment? {
-        let limit = writeDeadline(for: me)
-        guard let limit, takeoverList.isLed(by: me), case .possibleSince = takeoverRisk else { return limit }
-        return max(
-            limit,
-            lastMomentWithEnoughPromises(
-                takeoverList.standbys.compactMap { uncappedPromiseExpiryByStandby[$0.lowercasedApplicationName] })
-                ?? limit)
     }
 
     package enum Step: Sendable, Hashable {
@@ -245,8 +224,12 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
         return [end - timeReservedForListRewrite, end - Heartbeat.suspensionMargin].first { $0 > now }
     }
 
-    /// The time before the write deadline that is reserved for rewriting the takeover list in the DCS.
-    private var timeReservedForListRewrite: Duration { takeoverList.heartbeatSilenceTimeout / 2 }
+    /// The time before the write deadline that is reserved for rewriting the takeover list in the DCS: half of a promise.
+    private var timeReservedForListRewrite: Duration {
+        let stated = takeoverList.standbys.compactMap { promises[$0.lowercasedApplicationName] }
+            .map { $0.statedEnd - $0.renewedAt }.min()
+        return (takeoverList.key == .sync ? stated : nil).map { $0 / 2 } ?? takeoverList.heartbeatSilenceTimeout / 2
+    }
 
     /// Returns the candidates that qualify for the takeover list, because their promise not to take over has enough
     /// time left. Joining the list requires more remaining time than staying on it, so that a slow member is not added

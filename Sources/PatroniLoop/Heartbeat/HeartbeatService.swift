@@ -24,8 +24,6 @@ final class HeartbeatService {
     private var isWritingSuccessors = false
     /// When this member last wrote `/sync` or `successors` successfully.
     private var listWrittenAt: Moment?
-    /// The writes since then that have had no response.
-    private var unconfirmedWriteCount = 0
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
@@ -162,9 +160,10 @@ final class HeartbeatService {
     private func sendHeartbeat(
         to member: Member, version: KeyVersion?, at sent: Moment, isolation: isolated any Actor = #isolation
     ) async {
-        let response = await peers.sendHeartbeat(
-            of: me, on: version, at: postgres.polledPrimaryLSN, to: member,
-            by: sent + Heartbeat.noTakeoverPromiseDuration)
+        let heartbeat = HeartbeatMessage(
+            leader: me, takeoverListVersion: version, lsn: postgres.polledPrimaryLSN,
+            remainingPromise: writeDeadlines.forSyncKey.remainingPromise(of: member.name, at: now))
+        let response = await peers.send(heartbeat, to: member, by: sent + Heartbeat.noTakeoverPromiseDuration)
         trackAndLogResponse(response, from: member.name)
         switch response {
         case .promisedNoTakeover(let duration):
@@ -252,18 +251,10 @@ final class HeartbeatService {
         _ list: TakeoverList, outcome: WriteOutcome, isolation: isolated any Actor = #isolation
     ) async {
         takeoverLists.recordWrite(list, outcome)
-        if outcome.isWritten { (listWrittenAt, unconfirmedWriteCount) = (now, 0) }
-        if outcome.isUnknown { unconfirmedWriteCount += 1 }
+        if outcome.isWritten { listWrittenAt = now }
         if list.key == .successors { fencing.refreshDeadlines(isSuspended: suspension.isPostgresSuspended) }
         if suspension.requiredSince != nil { await suspendOrResumeAsPromisesRequire() }
         if outcome.isWritten, isRunning, lease.allowsWrites, takeoverLists.allowsSealing { await sendHeartbeats() }
-    }
-
-    /// A short timeout gets past a hung DCS server. It grows if the DCS is slow, because only a confirmed write ends a
-    /// suspension.
-    private func writeTimeout(atFirst first: Duration) -> Duration {
-        let needed = max(first * (1 << min(unconfirmedWriteCount, 8)), lease.lastRequestDuration)
-        return max(first, min(needed, settings.retryTimeout))
     }
 
     /// Writes the `successors` key in the background if the list has changed or `force` is true. The new key version
@@ -285,7 +276,7 @@ final class HeartbeatService {
         isWritingSuccessors = true
         Task {
             let outcome = await takeoverLists.writeSuccessors(
-                desired, replacing: list, by: now + writeTimeout(atFirst: list.heartbeatSilenceTimeout / 2))
+                desired, replacing: list, by: lease.dcsRequestDeadline())
             isWritingSuccessors = false
             if outcome == .conflict { wakeUp.wake(.dcsChanged) }
             await handleTakeoverListWrite(desired, outcome: outcome, isolation: isolation)
@@ -299,12 +290,9 @@ final class HeartbeatService {
         let sync = SyncState(leader: list.leader, quorum: list.quorum, standbys: list.standbys, version: list.version)
         guard list.isLed(by: me), sync.version != nil, !isRewritingSyncKey else { return }
         isRewritingSyncKey = true
-        let sent = now
         Task {
             let state = sync.unversioned.recording(settings.crossSiteMode)
-            let outcome = await dcs.writeSync(
-                state, ifVersion: sync.version,
-                by: sent + writeTimeout(atFirst: Heartbeat.noTakeoverPromiseDuration / 2))
+            let outcome = await dcs.writeSync(state, ifVersion: sync.version, by: lease.dcsRequestDeadline())
             isRewritingSyncKey = false
             syncPlanner.recordWrite(of: state, outcome)
             switch outcome {
@@ -324,18 +312,15 @@ final class HeartbeatService {
 
     /// Responds to a heartbeat from `leader`. If the response is a promise not to take over, the promise is recorded
     /// first.
-    func handleHeartbeat(
-        from leader: MemberName, version: KeyVersion?, lsn: LSN?, isolation: isolated any Actor = #isolation
-    )
-        -> HeartbeatResponse
-    {
+    func handle(_ heartbeat: HeartbeatMessage, isolation: isolated any Actor = #isolation) -> HeartbeatResponse {
+        let leader = heartbeat.leader
         guard leader != me else { return .refusedBecauseOfOtherLeader }
         let rejection =
             if let state = cluster.lastKnown { heartbeatRejection(for: leader, in: state) } else {
-                heartbeatRejectionWithoutDCS(for: leader, version: version)
+                heartbeatRejectionWithoutDCS(for: leader, version: heartbeat.takeoverListVersion)
             }
         if let rejection { return rejection }
-        leaderMonitor.recordHeartbeat(from: leader, version: version, lsn: lsn)
+        leaderMonitor.record(heartbeat)
         startIfNeeded()
         return .promisedNoTakeover(settings.heartbeatPromiseDuration)
     }

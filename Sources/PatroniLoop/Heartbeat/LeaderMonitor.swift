@@ -53,9 +53,11 @@ final class LeaderMonitor {
     /// list `list`.
     func allowsSeal(on list: TakeoverList) -> Bool { detector.maySeal(on: list, at: now) }
 
-    func recordHeartbeat(from leader: MemberName, version: KeyVersion?, lsn: LSN?) {
-        leaderLSN = lsn
-        detector.recordHeartbeat(from: leader, takeoverListVersion: version, at: now, settings)
+    func record(_ heartbeat: HeartbeatMessage) {
+        leaderLSN = heartbeat.lsn
+        detector.recordHeartbeat(
+            from: heartbeat.leader, takeoverListVersion: heartbeat.takeoverListVersion,
+            remainingPromise: heartbeat.remainingPromise, at: now, settings)
         isArchiveResponsive = nil
         wakeLoopIfResponsivenessChanged()
     }

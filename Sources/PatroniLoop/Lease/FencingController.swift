@@ -55,7 +55,7 @@ final class FencingController {
     func setFencerSuspensionDeadline() {
         // Never pass a deadline in the past. The fencer would conclude that the host had been frozen and had missed the
         // deadline.
-        let takeover = takeoverLists.writeDeadlines.earliestTakeoverTime(from: me)
+        let takeover = takeoverLists.writeDeadlines.writeDeadline(for: me)
         leaseGuard.setSuspensionDeadline(takeover.map { max(now, $0 - Heartbeat.suspensionMargin) })
     }
 

@@ -10,8 +10,6 @@ import PatroniSupport
 /// Read access to the lease. The setter is private to this file, so only ``LeaseKeeper`` can change the lease.
 final class LeaseStatus {
     fileprivate(set) var current = LeaderLease()
-    /// How long the DCS has needed for the last successful acquisition or renewal.
-    fileprivate(set) var lastRequestDuration = Duration.zero
 
     private let config: ActiveConfiguration
     private let postgres: PostgresStateCache
@@ -139,7 +137,7 @@ final class LeaseKeeper {
         guard let attempt = started else {
             return (.lostTo(lease.current.isReleasingLock ? nil : lease.failsafeLeader), .none)
         }
-        let (ttl, sent) = (settings.ttl, now)
+        let ttl = settings.ttl
         let (response, takeover) = await lockClient.send(kind, wasHeld: attempt.wasLeaseValid)
         // Ignore the response if this member gave up the lease while the request was in flight.
         guard let outcome = update({ $0.record(response, for: attempt, ttl: ttl) }) else {
@@ -147,7 +145,6 @@ final class LeaseKeeper {
         }
         switch outcome {
         case .held:
-            lease.lastRequestDuration = now - sent
             if case .viaSyncKey(let state, let sealed, _)? = takeover {
                 update { $0.recordSealedTakeover(newSync: state, oldSync: sealed) }
             }

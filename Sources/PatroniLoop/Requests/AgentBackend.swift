@@ -129,10 +129,10 @@ package struct AgentBackend: APIBackend {
     package func handleFailsafe(_ notice: FailsafeRequest) async -> FailsafeConsent {
         await agent.handleFailsafe(notice)
     }
-    package func handleHeartbeat(from leader: MemberName, on version: KeyVersion?, at lsn: LSN?) async
+    package func handle(_ heartbeat: HeartbeatMessage) async
         -> HeartbeatResponse
     {
-        await agent.handleHeartbeat(from: leader, version: version, lsn: lsn)
+        await agent.handle(heartbeat)
     }
     package func handleStepDown(of leader: MemberName, leaseID: String?) async {
         await agent.handleStepDown(of: leader, leaseID: leaseID)

@@ -113,18 +113,19 @@ struct SimulatedPeers: PeerClient {
         }
     }
 
-    func sendHeartbeat(
-        of leader: MemberName, on version: KeyVersion?, at lsn: LSN?, to member: Member, by deadline: Moment
-    ) async -> HeartbeatResponse? {
+    func send(_ heartbeat: HeartbeatMessage, to member: Member, by deadline: Moment) async -> HeartbeatResponse? {
         if await isAnsweredByOtherCluster([member.name]) {
             return .promisedNoTakeover(Heartbeat.noTakeoverPromiseDuration)
         }
-        let version = world.plan.injectedBug == .sealsOnAnySyncVersion ? world.dcs.cluster.sync.version : version
+        var heartbeat = heartbeat
+        if world.plan.injectedBug == .sealsOnAnySyncVersion {
+            heartbeat.takeoverListVersion = world.dcs.cluster.sync.version
+        }
         let own = agentProcess
         let end = world.members[own.memberIndex].clock.globalTime(atLocal: deadline)
         return await world.wait(own, otherwise: nil) { number in
             world.schedule(at: end) { world.resumeTask(in: own, waitID: number, returning: HeartbeatResponse?.none) }
-            world.sendHeartbeat(own.memberIndex, member.name, of: leader, on: version, at: lsn) {
+            world.send(heartbeat, from: own.memberIndex, to: member.name) {
                 world.resumeTask(in: self.agentProcess, waitID: number, returning: $0)
             }
         }
@@ -267,13 +268,13 @@ extension SimulationWorld {
     }
 
     /// Simulates `POST /heartbeat`.
-    func sendHeartbeat(
-        _ from: Int, _ name: MemberName, of leader: MemberName, on version: KeyVersion?, at lsn: LSN?,
+    func send(
+        _ heartbeat: HeartbeatMessage, from: Int, to name: MemberName,
         _ reply: @escaping @Sendable (HeartbeatResponse?) -> Void
     ) {
         sendToAgent(from: from, to: name) { [self] to, life, agent in
             Task { @Sendable in
-                let response = await agent.handleHeartbeat(from: leader, version: version, lsn: lsn)
+                let response = await agent.handle(heartbeat)
                 if !agentProcesses[life].isDead { send(from: to, to: from) { reply(response) } }
             }
         }

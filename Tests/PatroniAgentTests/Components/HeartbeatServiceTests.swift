@@ -19,11 +19,7 @@ private final class PromisingPeers: PeerClient {
 
     func respond(with new: HeartbeatResponse?) { response.withLock { $0 = new } }
 
-    func sendHeartbeat(
-        of leader: MemberName, on version: KeyVersion?, at lsn: LSN?, to member: Member, by deadline: Moment
-    ) async
-        -> HeartbeatResponse?
-    {
+    func send(_ heartbeat: HeartbeatMessage, to member: Member, by deadline: Moment) async -> HeartbeatResponse? {
         await time.sleep(until: time.now + .milliseconds(50))
         return response.withLock { $0 }
     }
@@ -51,18 +47,18 @@ private final class PromisingPeers: PeerClient {
         await node.server.trouble { $0.reachesOtherServers = false }
         let heartbeats = loop.leadership.heartbeats
         #expect(
-            heartbeats.handleHeartbeat(from: "alpha", version: nil, lsn: nil)
+            heartbeats.handle(HeartbeatMessage(leader: "alpha"))
                 == .failed("the member has not read the DCS yet"))
         var cluster = try await rig.cluster()
         cluster.leader = Leader(name: "alpha")
         cluster.members = [Member(name: "alpha"), Member(name: "beta")]
         loop.state.cluster.recordRead(cluster, at: rig.time.wallTime)
-        #expect(heartbeats.handleHeartbeat(from: "gamma", version: nil, lsn: nil) == .refusedBecauseOfOtherLeader)
-        #expect(heartbeats.handleHeartbeat(from: "beta", version: nil, lsn: nil) == .refusedBecauseOfOtherLeader)
+        #expect(heartbeats.handle(HeartbeatMessage(leader: "gamma")) == .refusedBecauseOfOtherLeader)
+        #expect(heartbeats.handle(HeartbeatMessage(leader: "beta")) == .refusedBecauseOfOtherLeader)
         #expect(heartbeats.responsiveLeader == nil)
 
         let promise = loop.state.config.settings.heartbeatPromiseDuration
-        #expect(heartbeats.handleHeartbeat(from: "alpha", version: nil, lsn: LSN(7)) == .promisedNoTakeover(promise))
+        #expect(heartbeats.handle(HeartbeatMessage(leader: "alpha", lsn: LSN(7))) == .promisedNoTakeover(promise))
         #expect(heartbeats.responsiveLeader == "alpha")
         try await rig.eventually("the leader is unresponsive") {
             loop.status.leaderMonitor.unresponsiveLeader == "alpha"
@@ -122,7 +118,7 @@ private final class PromisingPeers: PeerClient {
         node.store.line = .needs(.milliseconds(1500))
         peers.respond(with: nil)
         try await rig.eventually("the suspension") { loop.leadership.suspension.isSuspensionRequiredOrInEffect }
-        await rig.time.sleep(until: rig.time.now + .seconds(5))
+        await rig.time.sleep(until: rig.time.now + .seconds(1))
         #expect(!loop.leadership.suspension.isSuspensionRequiredOrInEffect)
         loop.leadership.leaseKeeper.endLeaseWithoutReleasingLock()
         await node.store.close()
