@@ -193,6 +193,24 @@ import Testing
         }
     }
 
+    @Test func `an outage of the archive does not cause a gap`() async throws {
+        let member = try TestMember("crashed") {
+            $0.parameters["archive_mode"] = "on"
+            $0.parameters["archive_command"] = "test -e ../open && cp %p ../%f"
+        }
+        try await withMembers(member) {
+            try await member.bootstrap()
+            let segment = try #require(await member.value("SELECT pg_walfile_name(pg_create_restore_point('a'))"))
+            try await member.value("SELECT pg_switch_wal()")
+            try await member.crash()
+            try await startAsReplica(member.database())
+            let files = member.server.files
+            try await steadily("the backlog", for: .seconds(50)) { ArchiveBacklog.exists(in: files) }
+            try AtomicFile.write(files.dataDirectory.appending("../open"), "")
+            try await eventually("the segment") { FileReading.exists(files.dataDirectory.appending("../\(segment)")) }
+        }
+    }
+
     @Test func `a diverged member archives only the segments before the fork`() async throws {
         let leader = try TestMember("leader")
         let crashed = try TestMember("crashed") {

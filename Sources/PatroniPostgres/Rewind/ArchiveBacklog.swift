@@ -34,7 +34,9 @@ final class ArchiveBacklog {
     private var attempt: Task<Void, Never>?
     private var ending: Ending?
     private var hasLoggedFailure = false
-    /// The interrupted file, if it is the only one that the archive has not accepted.
+    /// Whether the archive has accepted a later file or returned a copy of the interrupted one, and so is not just down.
+    private var hasArchiveResponded = false
+    /// The interrupted file, if it is the only one that a working archive has not accepted.
     private var refused: (file: String, since: Moment)?
 
     init(_ base: BaseComponents, formerPrimary: FormerPrimaryRecovery) {
@@ -84,7 +86,7 @@ final class ArchiveBacklog {
     private func run(on postmaster: Postmaster) async {
         let files = archiver.files
         guard await offPool({ Self.exists(in: files) }) else { return }
-        (ending, hasLoggedFailure, refused) = (nil, false, nil)
+        (ending, hasLoggedFailure, hasArchiveResponded, refused) = (nil, false, false, nil)
         while await !postmaster.process.waitForExit(by: base.time.now + Self.pollInterval, time: base.time) {
             if let (file, since) = refused, isPrimary || base.time.now - since >= Self.interruptedFileTimeout {
                 await setAside(file)
@@ -126,22 +128,24 @@ final class ArchiveBacklog {
         for file in archivable {
             guard !isPrimary, ending == nil else { return }
             let result = try? await archiver.result(of: command, for: file, by: .distantFuture)
-            if result?.isSuccess == true { continue }
-            if await markDoneIfArchived(file) { continue }
+            let isIdentical = result?.isSuccess == true ? true : await markDoneIfArchived(file)
+            if isIdentical != nil { hasArchiveResponded = true }
+            if isIdentical == true { continue }
             await recordFailure(result, on: file)
             guard file == interrupted else { return refused = nil }
             isInterruptedFileRefused = true
         }
-        refused = isInterruptedFileRefused ? refused ?? interrupted.map { ($0, time.now) } : nil
-        guard refused == nil, archivable == pending else { return }
+        refused = isInterruptedFileRefused && hasArchiveResponded ? refused ?? interrupted.map { ($0, time.now) } : nil
+        guard !isInterruptedFileRefused, archivable == pending else { return }
         base.log.info("archived the WAL that was left from this member's time as the primary")
         ending = .done
     }
 
     /// A crash can precede the `.done` file of a complete copy, and many commands refuse to archive a file twice.
-    private func markDoneIfArchived(_ file: String) async -> Bool {
+    /// Returns false if the archive's copy differs, and nil if the archive has returned none.
+    private func markDoneIfArchived(_ file: String) async -> Bool? {
         guard let version = base.instance.version, let command = base.instance.server(version: version).restoreCommand
-        else { return false }
+        else { return nil }
         let files = archiver.files
         let isArchived = try? await base.instance.binaries.inspectArchivedFile(
             file, using: command, in: files.dataDirectory, as: .archivedSegment, by: base.time.now + .seconds(60)
@@ -149,7 +153,7 @@ final class ArchiveBacklog {
             try? FileReading.bytes(copy, limit: 1 << 30)
                 == FileReading.bytes(files.walDirectory.appending(file), limit: 1 << 30)
         }
-        return isArchived == true ? await archiver.markDone(file) : false
+        return isArchived == true ? await archiver.markDone(file) : isArchived
     }
 
     /// The archive probably has a copy, which might be incomplete. The file would otherwise keep all WAL on this member, and
