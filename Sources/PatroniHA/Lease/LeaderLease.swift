@@ -268,6 +268,7 @@ package struct LeaderLease: Sendable, Hashable {
     /// Discards the snapshot of the leader race if the lease is valid. Call this after this member has won the race and
     /// PostgreSQL is running as the primary or standby leader.
     package mutating func finishRace(at now: Moment) {
+        raceSnapshot?.recordLeaderRole()
         if raceSnapshot?.canRaceEnd == true, isValid(at: now) { raceSnapshot = nil }
     }
 

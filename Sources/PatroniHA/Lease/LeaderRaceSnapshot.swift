@@ -25,6 +25,8 @@ package struct LeaderRaceSnapshot: Sendable, Hashable {
     private let reservedTimeline: Timeline?
     /// Whether a later DCS read has shown that this member holds the lock.
     private var hasDCSConfirmedLock = false
+    /// Whether this member has had the leader's role since the race, and so might have published its own LSN.
+    private var hasActedAsLeader = false
 
     /// Creates the snapshot from the cluster state on which the leader race is decided.
     package init(_ cluster: Cluster?) {
@@ -55,8 +57,12 @@ package struct LeaderRaceSnapshot: Sendable, Hashable {
         guard needsCheckForInterveningLeader else { return nil }
         if let syncAtRace, syncAtRace.leader != cluster.sync.leader { return "the leader in /sync changed" }
         if cluster.newestReservedTimeline != reservedTimeline { return "a timeline ID was reserved" }
+        var cluster = cluster
+        if hasActedAsLeader { cluster.status.leaderLSN = leaderProgress?.position }
         return evidenceOfInterveningLeader(in: cluster)
     }
+
+    mutating func recordLeaderRole() { hasActedAsLeader = true }
 
     /// Records that no other member has been the leader since the race. This stays true for as long as this member
     /// holds the leader lock.

@@ -11,6 +11,24 @@ import Testing
 @testable import PatroniLoop
 
 @ComponentActor @Suite(.inVirtualTime) struct PostgresLifecycleTests {
+    @Test func `a primary that crashes right after it has acquired the lock starts again`() async throws {
+        let rig = try await Rig()
+        let node = try await rig.node("alpha")
+        let loop = node.components()
+        await node.server.place(.primary, control: .inProduction)
+        for _ in 1...3 where !loop.state.lease.isValid { _ = await loop.cycle.haCycle.run() }
+        try #require(loop.state.lease.current.raceSnapshot != nil)
+        await node.server.crash()
+        try await rig.eventually("the end of the start") {
+            _ = await loop.cycle.haCycle.run()
+            return await node.server.kind != .stopped || loop.state.ruleState.current.startFailure != nil
+        }
+        #expect(loop.state.ruleState.current.startFailure == nil)
+        #expect(await node.server.kind == .primary)
+        loop.leadership.leaseKeeper.endLeaseWithoutReleasingLock()
+        await node.store.close()
+    }
+
     @Test(arguments: ["alpha", "beta", nil] as [MemberName?])
     func `the first start after a rewind uses its source, unless another member leads`(leader: MemberName?) async throws
     {
