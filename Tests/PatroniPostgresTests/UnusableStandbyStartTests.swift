@@ -64,6 +64,25 @@ import Testing
         }
     }
 
+    @Test func `the timeline is exact without a pg_hba entry for replication`() async throws {
+        let member = try TestMember("only") { $0.hbaLines = ["host all all 127.0.0.1/32 scram-sha-256"] }
+        try await withMembers(member) {
+            try await member.bootstrap()
+            try await member.stop()
+            try await member.startFollowing(nil)
+            kill(try #require(await member.postmaster().children().first(where: \.isCheckpointer)).pid, SIGSTOP)
+            try await member.value("SELECT pg_promote()")
+            try await member.crash()
+            try await member.startFollowing(nil)
+
+            let settings = member.server.settings
+            let identity = try await ReplicationCommands.identifySystem(
+                settings.localReplicationConnection(asSuperuser: true), by: soon(), time: time)
+            let status = try await ServerInspector(settings, .heartbeat).queryRunningServer(by: soon())
+            #expect(identity.timeline == Timeline(2) && status.timeline == Timeline(2))
+        }
+    }
+
     @Test func `a truncation without full page writes before the first checkpoint is recovered`() async throws {
         let member = try TestMember("only") { $0.parameters["full_page_writes"] = "off" }
         try await withMembers(member) {

@@ -42,10 +42,14 @@ extension PostgresSettings {
     }
 
     /// Returns the connection string for a replication connection to the local server (CFG-112). If `asSuperuser` is
-    /// true, the superuser replaces the replication user, which pg_hba.conf must allow.
+    /// true, it is a logical one, which needs only the pg_hba.conf entry of the agent's SQL connections.
     func localReplicationConnection(asSuperuser: Bool = false) -> ConnectionString {
-        replicationConnection(
-            localAddress(usesUnixSocket: usesUnixSocketForReplication), as: asSuperuser ? superuser : replication)
+        guard asSuperuser else {
+            return replicationConnection(localAddress(usesUnixSocket: usesUnixSocketForReplication), as: replication)
+        }
+        var connection = replicationConnection(localAddress(usesUnixSocket: usesUnixSocket), as: superuser)
+        (connection["replication"], connection["dbname"]) = ("database", database)
+        return connection
     }
 
     /// Returns the connection string for a replication connection to another member's server.

@@ -222,7 +222,7 @@ package actor ServerInspector {
     private func checkpointTimeline(by deadline: Moment) async -> Timeline? {
         let binaries = PostgresBinaries(binDirectory: settings.binDirectory, programNames: settings.binaryNames)
         let reader = ControlDataReader(dataDirectory: settings.dataDirectory, binaries: binaries, time: time)
-        return try? await reader.read(by: min(deadline, time.now + .milliseconds(500))).timeline
+        return try? await reader.read(by: min(deadline, time.now + .milliseconds(500))).newestTimeline
     }
 
     /// Returns the timeline that a replica is replaying. The result of IDENTIFY_SYSTEM is cached, because the command
