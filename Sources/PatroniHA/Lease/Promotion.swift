@@ -132,13 +132,21 @@ package struct Promotion: Sendable, Hashable {
                 !name.matches(me) && !policy.allows(members.first { $0.name.matches(name) }?.site)
             }
             guard isStrict, !settings.usesWildcardInStrictMode else { return }
-            possibleStandbys = members.filter {
-                !$0.name.matches(me) && $0.tags.canBeSynchronous && policy.allows($0.site)
-            }.map(\.name)
             let old = sync.includingFallback
             let hasEveryCommit = old.quorum == 0 || old.standbys.count == 1
-            let holders = [old.leader].compactMap(\.self) + (hasEveryCommit ? old.standbys : [])
-            formerLeader = hasDCSLostChanges ? nil : holders.first { !$0.matches(me) }
+            let holders = ([old.leader].compactMap(\.self) + (hasEveryCommit ? old.standbys : [])).filter {
+                !$0.matches(me)
+            }
+            let allowed = members.filter { !$0.name.matches(me) && $0.tags.canBeSynchronous && policy.allows($0.site) }
+            let runningHolder = allowed.first {
+                $0.isRunning && $0.isEligibleForPromotion && sync.hasStandby($0.name)
+                    && holders.contains(where: $0.name.matches)
+            }
+            let holder = runningHolder?.name ?? holders.first
+            formerLeader = hasDCSLostChanges ? nil : holder
+            // Any other replica might be ahead of this one. PostgreSQL would take the LSN that it reports on the old
+            // timeline as the confirmation of new commits.
+            possibleStandbys = allowed.map(\.name).filter { holder?.matches($0) == true }
         }
 
         /// The synchronous replication state after the promotion. In priority mode, `/sync` lists only the new primary

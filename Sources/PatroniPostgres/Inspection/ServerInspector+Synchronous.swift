@@ -17,7 +17,7 @@ extension ServerInspector {
         SELECT current_setting('synchronous_standby_names') AS names, current_setting('synchronous_commit') AS level,
          flushed AS position, sender.*
         FROM pg_current_wal_flush_lsn() AS flushed LEFT JOIN LATERAL (
-         SELECT w.pid, a.backend_start, a.application_name, w.state, w.sync_state, w.write_lsn, w.flush_lsn, w.replay_lsn,
+         SELECT w.pid, a.backend_start, a.application_name, w.state, w.sync_state, w.sent_lsn, w.write_lsn, w.flush_lsn, w.replay_lsn,
           (SELECT slot_name FROM pg_get_replication_slots() WHERE active_pid = w.pid LIMIT 1) AS slot,
           (SELECT string_agg(slot_name, ',') FROM pg_get_replication_slots()) AS slots
          FROM pg_stat_get_wal_senders() AS w, pg_stat_get_activity(w.pid) AS a WHERE flushed IS NOT NULL OFFSET 0
@@ -38,8 +38,11 @@ extension StandbyStream {
     fileprivate init(_ row: SQLRow) {
         let name = MemberName(row["application_name"] ?? "")
         let slots = (row["slots"] ?? "").split(separator: ",")
+        // A diverged replica briefly streams the end of the old timeline, and reports an LSN beyond it.
+        let hasDiverged = row.lsn("flush_lsn") ?? .zero > row.lsn("sent_lsn") ?? .zero
         self.init(
-            name: name, isStreaming: row["state"] == "streaming", syncState: row["sync_state"] ?? "async",
+            name: name, isStreaming: row["state"] == "streaming" && !hasDiverged,
+            syncState: row["sync_state"] ?? "async",
             written: row.lsn("write_lsn"), flushed: row.lsn("flush_lsn"), replayed: row.lsn("replay_lsn"),
             isOtherClientUsingMemberName: row["slot"] != name.slotName && slots.contains { $0 == name.slotName })
     }

@@ -131,11 +131,14 @@ extension Member {
             return .init(
                 me: "a", site: "dc1", members: members, settings: settings, sync: sync, supportsQuorumCommit: true)
         }
-        #expect(promotion(["a"]).standbyNames.settingValue == "1 (c,d)")
-        #expect(promotion(["a"], members: Array(Self.replicas.prefix(2))).standbyNames == .placeholder())
+        for (site, names) in [("dc2", .first(1, of: ["alpha"])), ("dc1", .placeholder())] as [(Site, SynchronousNames)]
+        {
+            #expect(
+                promotion(["a"], members: Self.replicas + [.primary("alpha").located(in: site)]).standbyNames == names)
+        }
         settings.synchronousMode = .quorum
         #expect(promotion(["a", "b", "d"]).standbyNames.settingValue == "ANY 1 (d)")
-        #expect(promotion(["a", "b"]).standbyNames.settingValue == "ANY 1 (c,d)")
+        #expect(promotion(["a", "b"]).standbyNames.isPlaceholder)
     }
 
     @Test func `slots follow the standby names`() {

@@ -81,18 +81,22 @@ import Testing
     }
 
     @Test(arguments: [SynchronousMode.on, .quorum], [true, false])
-    func `in strict mode, the former leader wins with the votes of all possible standbys`(
+    func `in strict mode, only the former leader can confirm the first commits, and so needs no vote`(
         mode: SynchronousMode, hasHistory: Bool
     ) {
         let (old, alpha) = (SyncState(leader: "alpha", standbys: ["beta"]), replica("alpha", at: 200))
         let pair = strictValue(after: old, mode, members: "beta")
         #expect(winner(by: pair, mode, hasHistory: hasHistory, among: alpha) == "alpha")
         let trio = strictValue(after: old, mode, members: "beta", "gamma")
-        #expect(winner(by: trio, mode, hasHistory: hasHistory, among: alpha) == nil)
+        #expect(trio.fallback?.standbys == [])
+        #expect(winner(by: trio, mode, hasHistory: hasHistory, among: alpha) == "alpha")
         #expect(winner(by: trio, mode, hasHistory: hasHistory, among: replica("gamma", at: 100)) == nil)
         #expect(winner(by: trio, mode, hasHistory: hasHistory, among: alpha, replica("gamma", at: 100)) == "alpha")
+        var stored = trio
+        stored.fallback = SyncFallback(formerLeader: "alpha", newLeader: "beta", confirming: ["gamma"])
         let confirming = replica("gamma", at: 100, received: 2)
-        #expect(winner(by: trio, mode, hasHistory: hasHistory, among: alpha, confirming) != "alpha")
+        #expect(winner(by: stored, mode, hasHistory: hasHistory, among: alpha) == nil)
+        #expect(winner(by: stored, mode, hasHistory: hasHistory, among: alpha, confirming) != "alpha")
     }
 
     @Test func `the former leader of a strict pair waits for its promoted successor`() {
@@ -128,6 +132,35 @@ import Testing
         #expect(reason(with: replica("gamma", at: 50)) == nil)
         cluster.members = [Member.replica("alpha").tagged("nofailover")]
         #expect(reason(with: replica("alpha", at: 60)) == nil)
+    }
+
+    @Test func `a replica that might be ahead of the new primary confirms no first commit`() {
+        var settings = ClusterSettings()
+        (settings.synchronousMode, settings.isSynchronousModeStrict) = (.on, true)
+        let inputs = Promotion.SynchronousReplicationInputs(
+            me: "beta", members: [.replica("alpha"), .replica("gamma")], settings: settings,
+            sync: SyncState(leader: "alpha", standbys: ["beta"]), supportsQuorumCommit: true)
+        #expect(inputs.standbyNames.names == ["alpha"])
+    }
+
+    @Test func `a member without data is no voter`() {
+        var settings = ClusterSettings()
+        (settings.synchronousMode, settings.isSynchronousModeStrict) = (.on, true)
+        var empty = Member.replica("delta")
+        empty.state = .creatingReplica
+        let inputs = Promotion.SynchronousReplicationInputs(
+            me: "beta", members: [.replica("gamma"), empty], settings: settings,
+            sync: SyncState(leader: "alpha", standbys: ["beta"]), supportsQuorumCommit: true)
+        let (alpha, gamma) = (replica("alpha", at: 100), replica("gamma", at: 100))
+        #expect(winner(by: inputs.syncValueToWrite, .on, among: alpha, gamma) == "alpha")
+    }
+
+    @Test func `a second synchronous standby needs no vote of the former leader`() {
+        let old = SyncState(leader: "alpha", standbys: ["beta", "gamma"])
+        let sync = strictValue(after: old, .on, members: "alpha", "gamma", "delta")
+        let (gamma, delta) = (replica("gamma", at: 100), replica("delta", at: 90))
+        #expect(winner(by: sync, .on, among: gamma, delta) == "gamma")
+        #expect(winner(by: sync, .on, among: delta) == nil)
     }
 
     @Test func `a leader that succeeds itself keeps a standby that has every commit`() {
