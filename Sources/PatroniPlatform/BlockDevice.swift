@@ -4,14 +4,24 @@ import Glibc
 import SystemPackage
 
 package enum BlockDevice {
-    /// Returns the sectors that the device of `path` has written since the boot. The result is nil if the file system has no
-    /// block device, as with NFS. This call blocks.
-    package static func writtenSectors(holding path: FilePath) -> UInt64? {
+    /// The work that a device has completed since the boot.
+    package struct Counters: Sendable {
+        package var reads: UInt64
+        package var writtenSectors: UInt64
+
+        package init(reads: UInt64, writtenSectors: UInt64) {
+            (self.reads, self.writtenSectors) = (reads, writtenSectors)
+        }
+    }
+
+    /// Returns nil if the file system of `path` has no block device, as with NFS. This call blocks.
+    package static func counters(holding path: FilePath) -> Counters? {
         var info = stat()
         guard stat(path.string, &info) == 0 else { return nil }
         // See makedev(3).
         let (major, minor) = (info.st_dev >> 8 & 0xfff, info.st_dev & 0xff | info.st_dev >> 12 & 0xffff_ff00)
         let fields = try? FileReading.text(FilePath("/sys/dev/block/\(major):\(minor)/stat")).split(separator: " ")
-        return fields?.dropFirst(6).first.flatMap { UInt64($0) }
+        guard let values = fields?.compactMap({ UInt64($0) }), values.count > 6 else { return nil }
+        return Counters(reads: values[0], writtenSectors: values[6])
     }
 }

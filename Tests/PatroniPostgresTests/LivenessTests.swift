@@ -157,6 +157,21 @@ import Testing
         return later.signOfLife(since: earlier, failure: failure)
     }
 
+    @Test(arguments: [(0, 0, false), (10, 100, false), (150, 0, true), (0, 8000, true)] as [(UInt64, UInt64, Bool)])
+    func `reads and writes can saturate a volume`(reads: UInt64, sectors: UInt64, isSaturated: Bool) {
+        let blocked = ActivitySample.Process(
+            startTicks: 1, title: "postgres: shop: checkpointer", state: "D", voluntaryContextSwitches: 0,
+            cpuTime: .zero)
+        let earlier = ActivitySample(
+            sampledAt: Moment(nanoseconds: 0), processes: [1: blocked], walSegments: [:],
+            device: .init(reads: 0, writtenSectors: 0))
+        var later = earlier
+        (later.sampledAt, later.device) = (
+            earlier.sampledAt + .seconds(3), .init(reads: reads, writtenSectors: sectors)
+        )
+        #expect(later.isVolumeSaturated(since: earlier) == isSaturated)
+    }
+
     private let reader = Change(activity: "app db [local] idle", wakeUps: 9)
 
     @Test func `finished commands, long queries and logins count`() {

@@ -47,11 +47,9 @@ struct EarlyTakeover: Sendable {
 
     /// A replica follows the new timeline only after it has replayed the old one. If it is ahead, it needs a rewind.
     private func canConfirmCommits(_ standby: Candidate, of successor: Candidate) -> Bool {
-        // The LSNs of replicas that still receive WAL were read at different times.
-        let isAhead = standby.lsn > successor.lsn && !(standby.isReceivingWAL && successor.isReceivingWAL)
-        return standby.name != successor.name && standby.isReplica && standby.canBeSynchronous
+        standby.name != successor.name && standby.isReplica && standby.canBeSynchronous
             && CrossSitePolicy(settings.crossSiteMode, primarySite: successor.site).allows(standby.site)
-            && standby.timeline == successor.timeline && hasReplayedItsWAL(standby) && !isAhead
+            && standby.timeline == successor.timeline && hasReplayedItsWAL(standby) && standby.lsn <= successor.lsn
             && standby.lsn.lag(behind: successor.lsn) <= max(settings.maximumLagOnFailover, Self.negligibleBacklog)
     }
 }
@@ -91,7 +89,14 @@ extension Cluster {
     package func readySuccessors(among replicas: [PeerStatus], withWALUpTo end: LSN, _ settings: ClusterSettings)
         -> [MemberName]
     {
-        let takeover = EarlyTakeover(from: .stoppedServing, to: replicas, self, settings)
+        let election = Election(withoutLeaderOf: self, settings, replicas: replicas)
+        var standbys = election.candidates
+        // The primary is still writing, and the LSNs were read at different times.
+        for index in standbys.indices where standbys[index].isReplica && standbys[index].lsn > end {
+            standbys[index].server = .replica(end)
+        }
+        let takeover = EarlyTakeover(
+            primary: .stoppedServing, election: election, standbys: standbys, settings: settings)
         return takeover.election.afterCatchingUp.ranking.compactMap { takeover.election[$0.name] }
             .filter { $0.lsn >= end && takeover.obstacle(to: $0) == nil }.map(\.name)
     }

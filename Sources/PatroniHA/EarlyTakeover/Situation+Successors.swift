@@ -24,7 +24,17 @@ extension Situation {
     /// as the successor's synchronous standby.
     func earlyTakeover(from primary: EarlyTakeover.PrimaryState) -> EarlyTakeover {
         let replicas = runningReplicas.filter { facts.storageOfPeers?[$0.name] == true }
-        return EarlyTakeover(from: primary, to: replicas, cluster ?? Cluster(), settings)
+        return EarlyTakeover(from: primary, to: replicas, clusterWithOwnLSN, settings)
+    }
+
+    /// The cluster with this leader's last known LSN. The one in the DCS is up to `loop_wait` old.
+    var clusterWithOwnLSN: Cluster {
+        var cluster = cluster ?? Cluster()
+        cluster.status.leaderLSN = [
+            cluster.status.leaderLSN, runningServer?.position, observation.sealedFailover.leaderLSN,
+        ]
+        .compactMap(\.self).max()
+        return cluster
     }
 
     /// Whether an operator has requested a failover to another member.

@@ -30,7 +30,7 @@ enum IsolatedLeaderRules {
                 must report that.
                 """
             ) { situation in
-                guard isIsolated(situation), var cluster = situation.cluster,
+                guard isIsolated(situation), let cluster = situation.cluster,
                     situation.settings.takeoverListKey == .successors
                         || cluster.sealedFailoverObstacle(situation.settings) == nil
                 else { return nil }
@@ -39,11 +39,10 @@ enum IsolatedLeaderRules {
                 let isSynchronous = situation.settings.isSynchronous
                 // A synchronous primary without its standbys cannot commit, so it serves no other member either.
                 let isMissedByAll = isSynchronous || situation.isPrimary && reporting.count == cluster.members.count - 1
-                if !isSynchronous { cluster.status.leaderLSN = situation.ownLSN }
                 let takeover = EarlyTakeover(
                     from: isMissedByAll ? .stoppedServing : .unknown,
                     to: reporting.filter { isSynchronous || $0.timeline == situation.timeline }
-                        .map(PeerStatus.init(publishedBy:)), cluster, situation.settings)
+                        .map(PeerStatus.init(publishedBy:)), situation.clusterWithOwnLSN, situation.settings)
                 guard takeover.successor != nil else { return nil }
                 return .act(
                     .startJob(.demote(.immediate)), because: .demotingBecauseUnreachable(by: reporting.map(\.name)))

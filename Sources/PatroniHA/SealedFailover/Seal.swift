@@ -50,7 +50,8 @@ package struct Seal: Sendable, Hashable, Codable {
 package struct SealedFailoverView: Sendable, Hashable, Codable {
     /// The leader, if this member can no longer reach it.
     package var unreachableLeader: MemberName?
-    /// The LSN in the last heartbeat of the unreachable leader. The DCS has one that is up to `loop_wait` older.
+    /// The LSN in the last heartbeat of the unreachable leader, or the one that this primary sends. The DCS has one that is up
+    /// to `loop_wait` older.
     package var leaderLSN: LSN?
     /// Whether enough time has passed for every standby to detect and report that the leader is unreachable.
     package var haveAllStandbysHadTimeToDetectFailure = false

@@ -40,6 +40,16 @@ extension SynchronousReplication {
 
         func isOnPrimaryNode(_ member: Member) -> Bool { member.sharesNode(with: members.first { $0.name == me }) }
 
+        /// Returns whether a listed standby has WAL to flush although its agent and its server respond, as on a saturated
+        /// volume. `wal_sender_timeout` limits that wait, as it does under Patroni.
+        func isFlushingSlowly(_ member: Member) -> Bool {
+            sync.hasStandby(member.name) && member.isRunning
+                && heartbeatAges[member.name.lowercasedApplicationName].map {
+                    $0 < StalledStandbyDetector.heartbeatTimeout
+                } == true
+                && status.streams.contains { $0.name.matches(member.name) && $0.flushed ?? .zero < status.endOfWAL }
+        }
+
         /// In strict mode without a better standby, returns whether the members in `/sync` stay listed, so that they can be
         /// promoted when they return (V5-041). They leave if another of the `working` members has to confirm commits. They
         /// also leave if one of them publishes `nosync`, as a member does whose data has been replaced, unless it is only stopping.

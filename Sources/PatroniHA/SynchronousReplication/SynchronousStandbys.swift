@@ -82,9 +82,10 @@ extension SynchronousReplication {
             return candidate.position.lag(behind: front) <= most
         }
         let confirming = able.filter { !stalled.contains($0.member.name.lowercasedApplicationName) }
-        // In strict mode, keep the stalled standbys if there are no others, because commits would block without a
-        // standby anyway.
-        let chosen = (confirming.isEmpty && input.settings.isSynchronousModeStrict ? able : confirming).map(\.member)
+        // If there are no others, stalled standbys stay in strict mode, because commits would block without a standby anyway.
+        // Otherwise only those stay that are merely slow, because the cluster could not fail over without them.
+        let lastResort = able.filter { input.settings.isSynchronousModeStrict || input.isFlushingSlowly($0.member) }
+        let chosen = (confirming.isEmpty ? lastResort : confirming).map(\.member)
         let (promotable, others) = (
             chosen.filter(\.isEligibleForPromotion), chosen.filter { !$0.isEligibleForPromotion }
         )

@@ -56,7 +56,7 @@ final class SealKeeper {
         view.unreachableLeader = leaderMonitor.unresponsiveLeader
         view.haveAllStandbysHadTimeToDetectFailure = leaderMonitor.isLeaderUnresponsiveForAllStandbys
         view.maySeal = cluster.current.map { leaderMonitor.allowsSeal(on: $0.takeoverList(settings)) } ?? false
-        view.leaderLSN = view.unreachableLeader == nil ? nil : leaderMonitor.leaderLSN
+        view.leaderLSN = view.unreachableLeader == nil ? postgres.polledPrimaryLSN : leaderMonitor.leaderLSN
         view.seal = current
         view.isSealed = isSealed
         view.isReachableByAnyMember = allowances.isInContactWithAnyMember(at: now)

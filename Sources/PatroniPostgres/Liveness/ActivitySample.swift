@@ -20,8 +20,8 @@ struct ActivitySample: Sendable {
     var sampledAt: Moment
     var processes: [Int32: Process]
     var walSegments: [String: FileStamp]
-    /// The sectors that the block device of `pg_wal` has written, or nil if the volume has no such device.
-    var writtenSectors: UInt64?
+    /// The counters of the block device of `pg_wal`, or nil if the volume has no such device.
+    var device: BlockDevice.Counters?
 }
 
 extension ActivitySample {
@@ -33,7 +33,7 @@ extension ActivitySample {
         where OfflineWALArchiver.isSegmentFileName(name) {
             walSegments[name] = FileStamp(walDirectory.appending(name))
         }
-        writtenSectors = BlockDevice.writtenSectors(holding: walDirectory)
+        device = BlockDevice.counters(holding: walDirectory)
     }
 
     /// Returns the strongest evidence of activity between `earlier` and this sample.
@@ -54,12 +54,14 @@ extension ActivitySample {
         return pairs.contains(where: \.new.isAuthenticating) ? .loginInProgress : nil
     }
 
-    /// Whether PostgreSQL waits for I/O while its volume writes at least 1 MB/s. It might wait for another volume, so this
-    /// is no sign of life.
+    /// Whether PostgreSQL waits for I/O while its volume writes at least 1 MB/s or completes 10 reads per second. It might
+    /// wait for another volume, so this is no evidence of activity.
     func isVolumeSaturated(since earlier: ActivitySample) -> Bool {
-        guard let before = earlier.writtenSectors, let after = writtenSectors, after > before else { return false }
-        return isBlockedOnStorage(since: earlier)
-            && .microseconds((after - before) * 512) >= sampledAt - earlier.sampledAt
+        guard let before = earlier.device, let after = device, isBlockedOnStorage(since: earlier) else { return false }
+        let interval = sampledAt - earlier.sampledAt
+        let written = after.writtenSectors - min(before.writtenSectors, after.writtenSectors)
+        let reads = after.reads - min(before.reads, after.reads)
+        return .microseconds(written * 512) >= interval || .milliseconds(reads * 100) >= interval
     }
 
     private func isBlockedOnStorage(since earlier: ActivitySample) -> Bool {

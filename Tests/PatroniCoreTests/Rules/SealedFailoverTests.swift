@@ -141,6 +141,10 @@ extension Seal {
                 $0.members.removeAll { $0.name == "gamma" }
             }, fires: "holding-the-lock/no-action", then: .settles(.leading)),
         Row(
+            "an isolated leader stays if its unpublished WAL exceeds the lag limit",
+            .unheard.with { $0.sealedFailover.leaderLSN = LSN(30 << 20) }, fires: "holding-the-lock/no-action",
+            then: .settles(.leading)),
+        Row(
             "an isolated leader stays if no standby is eligible for promotion",
             .unheard.cluster { cluster in
                 for name in ["beta", "gamma"] as [MemberName] { cluster.change(name) { $0 = $0.tagged("nofailover") } }

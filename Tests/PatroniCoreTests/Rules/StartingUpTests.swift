@@ -161,6 +161,18 @@ import Testing
             fires: "not-answering/wait",
             then: waits()),
         Row(
+            "the standby lacks WAL that the DCS does not show yet",
+            synchronous.with { $0.sealedFailover.leaderLSN = LSN(30 << 20) }, memory: silentFor(5),
+            fires: "not-answering/wait", then: waits()),
+        Row(
+            "in strict mode, the other replica is ahead of the successor, and both are still connected",
+            synchronous.settings { $0.isSynchronousModeStrict = true }, memory: silentFor(5),
+            world: { world in
+                world.peers = [PeerStatus.standby("beta"), .standby("gamma", at: 101)].map {
+                    $0.with { $0.isReceivingWAL = true }
+                }
+            }, fires: "not-answering/wait", then: waits()),
+        Row(
             "sealed_failover: always needs no proof",
             sealing.settings { $0.allowsAsyncSealedFailover = true }.cluster {
                 $0.successors = TakeoverList(of: "alpha", ["beta"], after: .seconds(5))

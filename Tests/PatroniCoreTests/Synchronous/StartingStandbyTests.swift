@@ -98,6 +98,19 @@ import Testing
         #expect(lenient.names == .noStandby)
     }
 
+    @Test(arguments: modes, [true, false])
+    func `the last standby stays listed while it is only slow`(mode: SynchronousMode, acceptsHeartbeats: Bool) throws {
+        var leader = Leader(mode, isStrict: false)
+        try leader.settle([.replica("beta")], streaming: ["beta"])
+        leader.input.heartbeatAges["beta"] = .seconds(acceptsHeartbeats ? 0 : 20)
+        leader.input.status.endOfWAL = LSN(200)
+        for _ in 1...2 {
+            try leader.settle([.replica("beta")], streaming: ["beta"])
+            leader.input.now = leader.input.now + leader.input.settings.ttl
+        }
+        #expect(leader.listed == (acceptsHeartbeats ? ["beta"] : []))
+    }
+
     @Test(arguments: modes)
     func `in strict mode a stopping standby stays listed if its replacement stops too`(mode: SynchronousMode) throws {
         var leader = Leader(mode)
