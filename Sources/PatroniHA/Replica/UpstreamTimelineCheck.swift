@@ -7,7 +7,7 @@ import PatroniClusterModel
 ///
 /// The check is needed because streaming replication requests a timeline by ID and overwrites local WAL. PostgreSQL
 /// cannot distinguish two promotions with the same ID, and members that run Patroni do not reserve IDs
-/// (``TimelineIDReservation``).
+/// (``TimelineIDReservation``). With synchronous replication, a replica that might be ahead of the leader is compared too.
 enum UpstreamTimelineCheck {
     static let rules: [Rule] = [
         Rule(
@@ -69,13 +69,14 @@ enum UpstreamTimelineCheck {
         }
     }
 
-    /// Whether the replica's timeline must be compared with the leader's before the upstream is changed. Timeline 1 is
-    /// never compared, because no promotion created it.
+    /// Whether the replica's timeline must be compared with the leader's before the upstream is changed. Timeline 1
+    /// cannot conflict with another one, because no promotion created it.
     private static func isNeeded(_ situation: Situation) -> Bool {
         guard let state = situation.facts.upstream, state != .upToDate,
-            let own = situation.runningServer?.timeline, own > Timeline(1),
-            FollowerRules.desiredUpstream(situation) != .nobody
+            let own = situation.runningServer?.timeline, FollowerRules.desiredUpstream(situation) != .nobody
         else { return false }
+        if mightConfirmCommitsFalsely(on: own, situation) { return true }
+        guard own > Timeline(1) else { return false }
         if situation.isStandbyCluster {
             // The source has its own DCS, so it might have reused the ID of this cluster's last promotion.
             return situation.holdsLeaderLock && own == situation.cluster?.timeline
@@ -85,6 +86,17 @@ enum UpstreamTimelineCheck {
         guard let theirs = leader.timeline, !situation.hasConflictingTimeline else { return true }
         return own > theirs || own == theirs && leader.role == .primary
             || !wasTimelineStreamedFromItsCreator(own, situation)
+    }
+
+    /// A replica that is beyond the leader's fork reports its LSN on the old timeline, and PostgreSQL takes that as the
+    /// confirmation of the new commits below it.
+    private static func mightConfirmCommitsFalsely(on own: Timeline, _ situation: Situation) -> Bool {
+        guard situation.settings.isSynchronous, !situation.isStandbyCluster,
+            let leader = situation.cluster?.leaderMember
+        else { return false }
+        if leader.timeline == own { return leader.role != .primary && situation.ownLSN > leader.position ?? .zero }
+        let fork = situation.cluster?.history?.rows.first { $0.timeline == own }?.switchpoint
+        return fork.map { situation.ownLSN > $0 } ?? true
     }
 
     private static func wasTimelineStreamedFromItsCreator(_ own: Timeline, _ situation: Situation) -> Bool {

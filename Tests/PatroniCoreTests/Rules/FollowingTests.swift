@@ -75,7 +75,26 @@ import Testing
         }
     }
 
+    /// This replica is at LSN 100 on timeline 1, and the new leader is at `position`.
+    static func synchronous(leader: UInt32, _ role: MemberRole, at position: UInt64 = 50) -> Observation {
+        onTimeline(1, leader: leader, role).settings { $0.synchronousMode = .quorum }.cluster { cluster in
+            cluster.change("alpha") { $0.position = LSN(position) }
+        }
+    }
+
     static let rows: [Row] = [
+        Row(
+            "a replica that is ahead of a synchronous winner waits for the promotion", synchronous(leader: 1, .replica),
+            world: { $0.upstream = .needsReload }, fires: "following/not-ready-yet",
+            then: .settles(.waitingForLeaderToPromote("alpha"))),
+        Row(
+            "a replica that is not ahead of it follows at once", synchronous(leader: 1, .replica, at: 100),
+            world: { $0.upstream = .needsReload }, fires: "following/change-upstream",
+            then: .begins(.follow(.member("alpha"), restart: false))),
+        Row(
+            "a replica beyond the fork is compared before it can confirm a commit",
+            synchronous(leader: 2, .primary).history(2), world: { $0.upstream = .needsReload },
+            fires: "following/compare-first", then: .begins(.checkDivergence(from: "alpha"))),
         Row(
             "a standby that streams from the leader", .standby, fires: "following/streams",
             then: .settles(.following(leader: "alpha"))),
