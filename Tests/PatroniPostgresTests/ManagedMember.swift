@@ -50,7 +50,9 @@ extension TestMember {
         takeOwnership(of: copy.slots.compactMap(\.snapshot).map { "pg_logical/snapshots/\($0.fileName)" })
     }
 
-    func database(logger: Logger = testLogger) async throws -> LocalDatabase {
+    func database(logger: Logger = testLogger, cluster: ClusterSettings = ClusterSettings()) async throws
+        -> LocalDatabase
+    {
         var configuration = try AgentConfiguration(local: [
             "scope": .string(server.scope), "name": .string(server.name.text), "restapi": ["listen": "127.0.0.1:1"],
             "embedded": ["path": .string(directory + "/store")],
@@ -61,7 +63,7 @@ extension TestMember {
         ])
         configuration.postgres = server.settings
         let base = await BaseComponents(
-            configuration, cluster: ClusterSettings(), time: time, logger: logger, binaries: programs)
+            configuration, cluster: cluster, time: time, logger: logger, binaries: programs)
         let lostWAL = await LostWALKeeper(base)
         let database = await LocalDatabase(
             base, lostWAL: lostWAL, upgrader: MajorUpgrader(base, lostWAL: lostWAL), restorer: ClusterRestorer(base),

@@ -83,6 +83,33 @@ import Testing
         }
     }
 
+    @Test func `a synchronous standby with unreplayed WAL beyond the fork starts without an upstream`() async throws {
+        try await withReplicatingPair { old, ahead in
+            let winner = try TestMember("winner")
+            try await withMembers(winner) {
+                try await winner.clone(from: old)
+                try await winner.startFollowing(old)
+                try await winner.catchUp(with: old)
+                try await winner.promote()
+                kill(try #require(await ahead.postmaster().children().first(where: \.isStartupProcess)).pid, SIGSTOP)
+                try await old.value("INSERT INTO t VALUES (2)")
+                let hasAll =
+                    "SELECT flush_lsn = pg_current_wal_lsn() FROM pg_stat_replication WHERE application_name = 'new'"
+                try await eventually("the WAL") { try await old.value(hasAll) == "t" }
+                try await ahead.crash()
+
+                var (settings, leader) = (ClusterSettings(), Member(name: "winner"))
+                settings.synchronousMode = .quorum
+                leader.connectionURL = "postgres://\(winner.endpoint)/postgres"
+                let server = try await ahead.database(cluster: settings).server
+                #expect(await server.rewinder.divergence(from: leader) != Divergence.none)
+                try await server.postmaster.start(.standby(.member(leader)), timeout: .seconds(60))
+                #expect(try await ahead.value("SHOW primary_conninfo") == "")
+                try await eventually("the divergence") { await server.rewinder.divergence(from: leader) == .diverged }
+            }
+        }
+    }
+
     @Test func `a truncation without full page writes before the first checkpoint is recovered`() async throws {
         let member = try TestMember("only") { $0.parameters["full_page_writes"] = "off" }
         try await withMembers(member) {

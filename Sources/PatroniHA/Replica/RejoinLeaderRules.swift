@@ -28,11 +28,18 @@ enum RejoinLeaderRules {
         """
         If the new leader has not finished its promotion, the agent waits up to loop_wait, because timelines can be \
         compared only with a running primary (HA-236). A member that has just stepped down waits up to ttl, because \
-        it would start without an upstream server.
+        it would start without an upstream server. A synchronous standby waits up to primary_start_timeout, because it \
+        could confirm commits although it has diverged.
         """
     ) {
         situation in
-        let limit = situation.ruleState.role == .demoted ? situation.settings.ttl : situation.settings.loopWait
+        let settings = situation.settings
+        var limit = situation.ruleState.role == .demoted ? settings.ttl : settings.loopWait
+        if settings.isSynchronous, situation.cluster?.sync.includingFallback.hasStandby(situation.me) == true,
+            situation.ruleState.ownTimeline == nil
+        {
+            limit = max(limit, settings.primaryStartTimeout)
+        }
         guard let leader = serverToCompareTimelinesWith(situation)?.member, !isLeaderRunningAsPrimary(situation),
             situation.hasElapsed(lessThan: limit, since: situation.ruleState.stoppedSince)
         else { return nil }

@@ -107,9 +107,13 @@ enum UpstreamTimelineCheck {
 
     /// Returns the upstream for a server that is about to start. A former primary starts without an upstream until
     /// divergence is ruled out. This is possible because a former primary can reach a consistent state from its own
-    /// WAL. A replica or a new clone might need WAL from its upstream to accept connections.
+    /// WAL. A replica or a new clone might need WAL from its upstream to accept connections, but one that has
+    /// diverged must not confirm synchronous commits.
     static func upstreamAtStartup(desired target: FollowTarget, _ situation: Situation) -> FollowTarget {
-        situation.ruleState.ownTimeline != nil && situation.ruleState.divergence != .none && !situation.isStandbyCluster
-            ? .nobody : target
+        let divergence = situation.ruleState.divergence
+        let isWithheld =
+            situation.ruleState.ownTimeline != nil && divergence != .none
+            || situation.settings.isSynchronous && divergence.isConfirmed(on: nil)
+        return isWithheld && !situation.isStandbyCluster ? .nobody : target
     }
 }

@@ -87,6 +87,10 @@ final class Rewinder {
             position, isStopped: isStopped, against: leader, by: time.now + .seconds(10))
         {
         case .notDiverged:
+            if await hasUnreplayedWALBeyondFork(after: position, rewind, isStopped: isStopped, leader: leader) {
+                if isStopped { formerPrimary.withholdUpstreamAtNextStart() }
+                return .comparisonFailed("this member has WAL that \(name) lacks, but has not replayed it yet")
+            }
             formerPrimary.recordComparisonWithLeader(hasDiverged: false)
             // Check a stopped former primary for lost WAL even though it has not diverged, so that a failover without
             // data loss is also recorded.
@@ -114,6 +118,23 @@ final class Rewinder {
             return .comparisonFailed("could not determine the end LSN of the last local checkpoint")
         case .unknown(let reason): return .comparisonFailed(reason)
         }
+    }
+
+    /// Unless the archive leads it to the new timeline, PostgreSQL replays such WAL before it connects. The LSN that it then
+    /// reports would confirm the leader's synchronous commits.
+    private func hasUnreplayedWALBeyondFork(
+        after position: LocalWALEnd, _ rewind: Rewind, isStopped: Bool, leader: ServerAddress
+    ) async -> Bool {
+        let wal = rewind.server.files.walDirectory
+        guard instance.cluster.isSynchronous, !instance.cluster.isStandbyCluster,
+            case .standby(let timeline, let replayed) = position,
+            let last = await offPool({ UnreplayedWALScanner.findLastRecord(in: wal, from: replayed, on: timeline) }),
+            last.timeline == timeline, last.end > replayed,
+            case .diverged = await rewind.checkDivergence(
+                .standby(timeline, replayed: last.end), isStopped: isStopped, against: leader,
+                by: time.now + .seconds(10))
+        else { return false }
+        return true
     }
 
     /// Returns the end of the local WAL, and whether the server is stopped (HA-235). A crashed primary's WAL is read

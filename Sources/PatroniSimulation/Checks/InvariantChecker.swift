@@ -46,11 +46,7 @@ struct InvariantChecker {
         checkPromotions(world)
         outageCheck.checkAfterStep(world)
         promisedPromotionCheck.checkAfterStep(world)
-        if let server = world.postgresServers.serverWithSingleSiteCommit {
-            world.recordViolation(
-                .commitsSurviveSiteLoss,
-                "\(world.postgresServers[server].name) has acknowledged a commit that no other site has")
-        }
+        ConfirmationCheck.run(world)
         if let leader = frozenLeaderCheck.leaderOverdueToStepDown(world) {
             world.recordViolation(
                 .frozenLeaderStepsDown, "\(leader) keeps the leader lock although its PostgreSQL is unresponsive")

@@ -15,6 +15,11 @@ extension Mutation {
             "asynchronous-without-dcs", "A primary that starts during a DCS outage waits for no standby.", .commits,
             [.noLostCommits], within: 500, .injectedBug(.startsAsynchronouslyWithoutDCS)),
         Mutation(
+            "follows-before-comparing",
+            "A replica that is ahead of the new primary connects to it, and confirms its commits.",
+            .commits, [.noLostCommits], within: 2000,
+            .withoutRules(["following/not-ready-yet", "following/compare-first", "following/not-compared"])),
+        Mutation(
             "trusts-replaced-data", "A standby that was restored from a backup still counts as listed in /sync.",
             .commits, [.noLostCommits], within: 500,
             .withoutRules(["leader-race/not-synchronous", "leader-race/too-few-votes"])),

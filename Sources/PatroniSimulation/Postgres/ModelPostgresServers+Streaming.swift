@@ -52,6 +52,21 @@ extension ModelPostgresServers {
         return theirs.wal.timeline
     }
 
+    /// A replica that is beyond the fork of its synchronous primary. PostgreSQL streams the old timeline to it, and takes the
+    /// LSN that it reports as the confirmation of new commits.
+    var divergedSynchronousStandby: ServerID? {
+        servers.indices.first { index in
+            guard servers.span[index].receiver.connectionNumber == nil, let source = reachableUpstream(index),
+                servers[source].phase == .primary, servers[source].hasDurabilityGuarantee,
+                !servers[source].syncRule.isEmpty,
+                servers[source].syncRule.standbyPriorities[index] > 0,
+                let mine = servers[index].files?.wal, let theirs = servers[source].files?.wal
+            else { return false }
+            return !mine.isPrefix(of: theirs) && theirs.branches.contains { $0.promotionID == mine.promotionID }
+                && mine.end > theirs.end
+        }.map { ServerID($0) }
+    }
+
     /// Returns whether a connection attempt by the replica would currently succeed.
     func canConnect(_ index: Int) -> Bool {
         guard let source = reachableUpstream(index), let mine = servers[index].files,

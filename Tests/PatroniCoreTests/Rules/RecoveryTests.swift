@@ -112,6 +112,9 @@ import Testing
 @Suite("Rejoining") struct RejoiningTests {
     /// alpha led, was demoted, and beta leads now.
     static let former = Observation.crashedPrimary.control { $0.state = .shutDown }.ledBy("beta")
+    static let synchronousReplica = former.control { $0.state = .shutDownInRecovery }
+        .settings { ($0.synchronousMode, $0.usePgRewind) = (.quorum, false) }
+        .cluster { $0.sync = SyncState(leader: "beta", standbys: ["alpha"]) }
     static let rewinds: @Sendable (inout ClusterSettings) -> Void = { $0.usePgRewind = true }
     static let mayRemove: @Sendable (inout ClusterSettings) -> Void = {
         $0.removeDataDirectoryOnDivergedTimelines = true
@@ -142,6 +145,16 @@ import Testing
                 cluster.change("beta") { $0.role = .replica }
             }, memory: { $0.wasDemoted(secondsAgo: 31) }, fires: "recovery/start",
             then: .begins(.start(.standby(.member("beta"))))),
+        Row(
+            "a synchronous standby waits for a slow promotion",
+            synchronousReplica.cluster { $0.change("beta") { $0.role = .replica } },
+            memory: { ($0.role, $0.stoppedSince) = (.replica, .start - .seconds(31)) }, fires: "recovery/not-ready",
+            then: .settles(.waitingForLeaderToPromote("beta"))),
+        Row(
+            "a diverged replica that is not rewound gets no upstream, whose commits it would confirm",
+            synchronousReplica,
+            memory: { ($0.role, $0.divergence) = (.replica, .diverged) }, fires: "recovery/start",
+            then: .begins(.start(.standby(.nobody)))),
         Row(
             "before following, compare", former, memory: { $0.wasDemoted() }, fires: "recovery/compare",
             then: .begins(.checkDivergence(from: "beta"))),
