@@ -274,6 +274,12 @@ enum SealedFailover {
     /// The seal records that no member has reached the leader. A leader that returns cancels it.
     private static func takeoverObstacle(_ situation: Situation) -> Reason? {
         let (cluster, election) = (situation.cluster ?? Cluster(), election(situation))
+        // That standby is about to seal, and would diverge. The wait is bounded, because it can fail first.
+        let ahead = cluster.membersMissingLeader.first {
+            situation.takeoverList?.key == .sync && cluster.sync.hasStandby($0.name) && $0.name != situation.me
+                && !$0.hasSealed(on: cluster.sync.version) && $0.position ?? .zero > election.own.lsn
+        }
+        if let ahead, election.waitsForPreferences { return .yieldingTakeover(to: ahead.name) }
         let standbys = cluster.membersMissingLeader.map(PeerStatus.init(publishedBy:))
         return EarlyTakeover(
             primary: situation.isSealed ? .stoppedServing : .unknown, election: election,

@@ -38,14 +38,19 @@ extension SmallCluster {
         }
         let early = sealed.filter { takesOver($0, in: cluster, yielded: .zero) }
         let late = sealed.filter { takesOver($0, in: cluster, yielded: .seconds(3600)) }
+        // A standby that has reported the failure is about to seal.
+        let mostPendingWAL = standbys.filter { !$0.hasSealed && $0.server == .replica }.map(\.lsn).max() ?? 0
         let property: String? =
             if !Set((early + late).map(\.name)).isSubset(of: safe.map(\.name)) {
                 "safety"
             } else if early.count > 1 {
                 "agreement"
-            } else if !safe.isEmpty, early.isEmpty || late.isEmpty {
+            } else if !safe.isEmpty, late.isEmpty || early.isEmpty && safe.contains(where: { $0.lsn >= mostPendingWAL })
+            {
                 "progress"
-            } else if let winner = early.first, safe.contains(where: { $0.lsn > winner.lsn }) {
+            } else if let winner = early.first,
+                mostPendingWAL > winner.lsn || safe.contains(where: { $0.lsn > winner.lsn })
+            {
                 "the most WAL"
             } else {
                 nil

@@ -116,6 +116,12 @@ extension Seal {
             "gamma has not sealed yet", .sealed.gamma { $0.sealedFailoverStatus?.sealedTakeoverListVersion = nil },
             fires: "sealed-failover/too-few-seals", then: .settles(.tooFewSealedStandbys(1, needed: 2))),
         Row(
+            "one seal would be enough, but gamma has more WAL and is about to seal",
+            .sealed.cluster { $0.sync.quorum = 0 }.gamma {
+                $0.sealedFailoverStatus?.sealedTakeoverListVersion = nil
+                $0.position = LSN(101)
+            }, fires: "sealed-failover/take-over", then: .settles(.yieldingTakeover(to: "gamma"))),
+        Row(
             "gamma has sealed on an older version",
             .sealed.gamma { $0.sealedFailoverStatus?.sealedTakeoverListVersion = KeyVersion(4) },
             fires: "sealed-failover/too-few-seals", then: .settles(.tooFewSealedStandbys(1, needed: 2))),
