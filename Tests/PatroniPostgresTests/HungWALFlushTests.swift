@@ -3,6 +3,7 @@
 import Glibc
 import PatroniClusterModel
 import PatroniDiagnostics
+import PatroniHA
 import PatroniPlatform
 import PatroniSupport
 import TestSupport
@@ -39,6 +40,19 @@ import Testing
             return try await !observer.query(sql, by: soon()).isEmpty
         }
         return pid
+    }
+
+    @Test func `commits that are acknowledged during a hung flush are detected`() async throws {
+        try await withServer { server in
+            _ = try await server.start([("fsync", "on"), ("autovacuum", "off")])
+            let (inspector, client) = (ServerInspector(server.settings, .heartbeat), try await connect(server))
+            let holder = try await blockFlushes(server)
+            defer { kill(holder, SIGCONT) }
+            let flushed = try await inspector.synchronousStatus(by: soon()).endOfWAL
+            #expect(await !inspector.hasCommitted(sinceFlushOf: flushed, by: soon()))
+            try await client.execute("SET synchronous_commit = off; INSERT INTO public.t SELECT", by: soon())
+            #expect(await inspector.hasCommitted(sinceFlushOf: flushed, by: soon()))
+        }
     }
 
     @Test func `a hung flush is reported for as long as it lasts, with one blocked test write`() async throws {

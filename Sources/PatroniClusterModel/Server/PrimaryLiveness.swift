@@ -29,6 +29,7 @@ package enum SignOfLife: String, Sendable, Hashable, Codable {
     case sessionsWorking
     case agentSessionWaitingForLock = "lockWait"
     case loginInProgress = "slowLogin"
+    case unflushedCommits
 
     /// This text becomes part of a decision, which a replay compares with the flight record. Rewording it would make
     /// the records of older releases report a difference.
@@ -39,6 +40,11 @@ package enum SignOfLife: String, Sendable, Hashable, Codable {
         case .sessionsWorking: "client sessions are working"
         case .agentSessionWaitingForLock: "the agent's session is waiting for a lock"
         case .loginInProgress: "a login is in progress"
+        case .unflushedCommits:
+            """
+            it has acknowledged commits that are not on disk. HINT: If the storage does not recover, run "patronictl \
+            failover".
+            """
         }
     }
 }

@@ -64,10 +64,18 @@ final class HACycle {
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
+    /// A job that has not touched the server is cancelled, because only the rules for an idle agent resume a primary.
+    private func suspendIfFenced(isolation: isolated any Actor = #isolation) async -> Bool {
+        if !jobs.isIdle, jobs.leavesServerRunning, ruleState.role == .primary, fencing.hasDeadlinePassed {
+            await jobRunner.cancel()
+        }
+        return await suspension.suspendIfFenced()
+    }
+
     func run(isolation: isolated any Actor = #isolation) async -> Result {
         jobRunner.collectFinishedJob()
         fencing.reportFencing()
-        _ = await suspension.suspendIfFenced()
+        _ = await suspendIfFenced()
         var observation = await cycleObserver.observe()
         if await upgrades.resolveConvertedData() { return .completed(rerunAfter: .zero) }
         let wasSuspended = suspension.wasSuspended(since: min(postgres.observedAt, postgres.unresponsiveSince ?? now))
@@ -79,7 +87,7 @@ final class HACycle {
         var cycle = DecisionCycle(observation, ruleState.current)
         var record = CycleRecord(observation: observation, ruleState: ruleState.current, steps: [])
         while true {
-            if await suspension.suspendIfFenced() { return .completed(rerunAfter: .zero) }
+            if await suspendIfFenced() { return .completed(rerunAfter: .zero) }
             let verdict = cycle.nextVerdict(using: rules)
             observer?.didDecide(verdict, in: cycle)
             let start = now

@@ -172,6 +172,12 @@ final class SuspensionController {
         await sendPendingSignals()
     }
 
+    /// Call it before a restart stops PostgreSQL. From then on, the fencer kills a server that can still commit.
+    func prepareForRestart() {
+        jobs.markRestartStopping()
+        fencing.refreshDeadlines(isSuspended: isPostgresSuspended)
+    }
+
     func prepareForAgentExit() { fencing.recordAgentExit() }
 
     /// Stops a suspended server before the agent exits in maintenance mode, which normally leaves PostgreSQL running. Nothing

@@ -70,6 +70,8 @@ final class Checkpointer {
     /// because the rules do not replace a hung primary during a job.
     @discardableResult
     func checkpointBeforeStop(while isNeeded: () -> Bool = { true }) async -> Bool {
+        // The checkpoint would crash PostgreSQL, and a shutdown can hang during the restart that follows.
+        if postgres.latest.diagnosticConditions.directoryOnFullVolume != nil { return false }
         let deadline = now + Self.timeoutBeforeStop
         var lastResponse = now
         let checkpoint = Task { [postmaster] () -> JobFailure? in

@@ -14,12 +14,24 @@ final class JobStatus {
     fileprivate(set) var current: RunningJob?
     fileprivate var cancellationToken = JobToken()
     fileprivate var isOutcomeFinal = false
+    fileprivate var hasRestartBegunStop = false
     /// The switchover or failover request for which ``Job/prepareHandover(_:)`` has succeeded.
     private(set) var preparedRequest: FailoverRequest?
 
     var isIdle: Bool { current == nil }
     var isPromoting: Bool { current?.job == .promote }
     var isDemoting: Bool { current?.job.isDemotion == true }
+
+    /// Whether no job is about to stop or start the postmaster, so that a suspension lasts and can be undone.
+    var leavesServerRunning: Bool {
+        switch current?.job {
+        case nil, .prepareHandover: true
+        case .restart: !hasRestartBegunStop
+        default: false
+        }
+    }
+
+    func markRestartStopping() { hasRestartBegunStop = true }
 
     /// Whether the current job fills or rewrites the data directory. The agent writes no state files during such a job,
     /// because they would obstruct the job or be deleted. Other jobs can also run for a long time, so state files are
@@ -103,7 +115,7 @@ final class JobRunner {
         startedJobCount += 1
         let (id, token, outcome) = (startedJobCount, JobToken(), PendingValue<JobOutcome>())
         jobs.current = RunningJob(job: job, since: now)
-        (jobs.cancellationToken, jobs.isOutcomeFinal) = (token, false)
+        (jobs.cancellationToken, jobs.isOutcomeFinal, jobs.hasRestartBegunStop) = (token, false, false)
         board.publishSnapshot()
         leaseKeeper.record(.jobStarted(job))
         let task = Task {

@@ -120,7 +120,12 @@ final class PostgresLifecycle {
         let role = asPrimary ? .primary : standbyRole
         let upstream = asPrimary ? nil : cluster.upstream(for: situation.followTarget, settings)
         let isLeader = asPrimary && lease.isValid
-        if isLeader { try await stopLeaderForRestart() } else { try await postmaster.stop(.fast, by: nil) }
+        if isLeader {
+            try await stopLeaderForRestart()
+        } else {
+            suspension.prepareForRestart()
+            try await postmaster.stop(.fast, by: nil)
+        }
         // The start timeout counts from here.
         jobs.markIrreversible()
         let timeout = timeout ?? settings.primaryStartTimeout
@@ -141,6 +146,9 @@ final class PostgresLifecycle {
         let monitoring = stalledShutdown.start()
         defer { monitoring.cancel() }
         if postgres.status.isPrimary { await checkpointer.checkpointBeforeStop() }
+        // The server might be suspended. The rules either resume or stop it.
+        if lease.isAboutToExpire { throw JobFailure("the leader lock could not be renewed during the checkpoint") }
+        suspension.prepareForRestart()
         await citusWorker.pauseClients()
         postmaster.limitArchiver(skipping: .backlog)
         try await postmaster.stop(.fast, by: nil)

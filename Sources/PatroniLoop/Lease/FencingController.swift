@@ -92,13 +92,13 @@ final class FencingController {
     /// asynchronous primary whose agent has died would acknowledge writes after its successor's promotion.
     private func updateWriteDeadlines(previousLease: LeaderLease, isSuspended: Bool) {
         // A job or a shutdown would wait for a suspended server.
-        defer { leaseGuard.setKillDelay(jobs.isIdle && !isAgentExiting ? config.settings.ttl : .zero) }
+        defer { leaseGuard.setKillDelay(jobs.leavesServerRunning && !isAgentExiting ? config.settings.ttl : .zero) }
         // The successors' promises do not limit a promotion, because a promotion first rewrites the successor list.
         let promised = jobs.isPromoting ? nil : takeoverLists.writeDeadlines.forSuccessorsKey.writeDeadline(for: me)
         jobs.allowPrimaryRole(until: lease.current.jobDeadline.end.map { min($0, promised ?? $0) })
         guard let limit = lease.current.fencingDeadlineUpdate(since: previousLease, at: now) else { return }
         // A job might start a new postmaster, which is not suspended.
-        let staysSuspended = isSuspended && jobs.isIdle
+        let staysSuspended = isSuspended && jobs.leavesServerRunning
         guard let end = limit.end, let promised, lease.current.watchdogDeadline != .unlimited, !staysSuspended else {
             return leaseGuard.allowWrites(until: limit.end)
         }

@@ -20,6 +20,10 @@ package actor ServerInspector {
     private var stallDetector = FlushStallDetector()
     /// How long a primary's WAL has been waiting to be flushed.
     private var walFlushStallDuration: Duration?
+    /// The primary's flush LSN, and the first transaction that had not ended when that LSN was first seen.
+    var lastFlush: (lsn: LSN, nextXID: String)?
+    /// Whether the most recent status found acknowledged commits that a stalled primary has only in memory.
+    private(set) var hasUnflushedCommits = false
     /// The reason why PostgreSQL rejected the agent's most recent login. Nil if the login succeeded or got no response.
     private(set) var loginRefusal: LoginRefusal?
     /// The time at which the server last read its configuration files, as of the most recent status.
@@ -90,12 +94,15 @@ package actor ServerInspector {
         of postmaster: Postmaster?, leaderTimeline: Timeline? = nil, by deadline: Moment
     ) async -> ServerStatus {
         guard let postmaster, !postmaster.hasExited else { return .stopped }
-        (loginRefusal, statusFailure, hasLoginTimedOut) = (nil, .noResponse, false)
+        (loginRefusal, statusFailure, hasLoginTimedOut, hasUnflushedCommits) = (nil, .noResponse, false, false)
         // If there is no connection yet, postmaster.pid is checked first. A connection attempt to a starting server
         // would provide no more information.
         if connection == nil, await postmaster.status(by: deadline) == .starting { return .starting }
         do throws(SQLError) {
             let server = try await queryRunningServer(leaderTimeline: leaderTimeline, by: deadline)
+            if walFlushStallDuration ?? .zero >= FlushStallDetector.stallDurationBeforeWriteTest {
+                hasUnflushedCommits = await hasCommitted(sinceFlushOf: server.position, by: deadline)
+            }
             guard let problem = await checkWALFlush(by: deadline) else { return .running(server) }
             statusFailure = .storageFault
             return .unresponsive(problem)

@@ -273,6 +273,7 @@ final class ServerMonitor {
     private func recordLiveness(after status: ServerStatus) async {
         guard case .unresponsive = status, let postmaster = tracker.postmaster else { return await liveness.reset() }
         await liveness.record(await connections.statusInspector.statusFailure, of: postmaster)
+        if await connections.statusInspector.hasUnflushedCommits { await liveness.recordUnflushedCommits() }
     }
 
     func checkHealth(members: [MemberName], _ freshness: Freshness) async -> MemberHealth {

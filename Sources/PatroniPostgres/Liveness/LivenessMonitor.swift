@@ -80,6 +80,9 @@ actor LivenessMonitor {
         startSample()
     }
 
+    /// A failover would lose those commits, whereas they return with the storage.
+    func recordUnflushedCommits() { outage?.lastSignOfLife = (.unflushedCommits, time.now) }
+
     /// Returns the most recent evidence that the server is active. If that evidence is missing or outdated, this method
     /// first runs the test query `query` and takes a new activity sample.
     func checkLiveness(
