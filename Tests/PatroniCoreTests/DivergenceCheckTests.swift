@@ -19,10 +19,10 @@ import Testing
         (.standby(Timeline(1), replayed: lsn("0/2000000")), Timeline(3), .notDiverged, "two timelines behind"),
         (.standby(Timeline(1), replayed: lsn("0/4000000")), Timeline(3), nil, "past the switch before the last"),
         (
-            .formerPrimary(Timeline(2), checkpoint: lsn("0/4FFFF90")), Timeline(3),
-            .dependsOnCheckpointEnd(switchpoint: lsn("0/5000000")), "a primary that stopped before the switch"
+            .formerPrimary(Timeline(2), end: lsn("0/5000000")), Timeline(3), .notDiverged,
+            "a primary that stopped at the switch"
         ),
-        (.formerPrimary(Timeline(2), checkpoint: lsn("0/5000000")), Timeline(3), nil, "a primary that went on"),
+        (.formerPrimary(Timeline(2), end: lsn("0/5000001")), Timeline(3), nil, "a primary that went on"),
     ]
     private static let forked = TimelineHistory(
         historyFile: "1\t0/3000000\tno recovery target specified\n2\t0/4000000\tno recovery target specified\n")
@@ -52,11 +52,11 @@ import Testing
     }
 
     @Test func `a former primary never finds somebody else on the timeline that it began`() {
-        let local = LocalWALEnd.formerPrimary(Timeline(3), checkpoint: Self.lsn("0/6000000"))
+        let local = LocalWALEnd.formerPrimary(Timeline(3), end: Self.lsn("0/6000000"))
         let verdict = DivergenceCheck.evaluate(
             local, leaderTimeline: Timeline(3), leaderHistory: Self.history, ownHistory: Self.history)
         #expect(isForked(verdict))
-        let first = LocalWALEnd.formerPrimary(Timeline(1), checkpoint: Self.lsn("0/2000000"))
+        let first = LocalWALEnd.formerPrimary(Timeline(1), end: Self.lsn("0/2000000"))
         #expect(DivergenceCheck.evaluate(first, leaderTimeline: Timeline(1), leaderHistory: nil) == .notDiverged)
     }
 
@@ -83,7 +83,7 @@ import Testing
         #expect(shared(ahead, 3, "0/5800000") == part(3, "0/5000000", "0/5800000"))
         let behind = LocalWALEnd.standby(Timeline(2), replayed: Self.lsn("0/6000000"))
         #expect(shared(behind, 3) == part(2, "0/3000000", "0/5000000"))
-        let first = LocalWALEnd.formerPrimary(Timeline(1), checkpoint: Self.lsn("0/2000000"))
+        let first = LocalWALEnd.formerPrimary(Timeline(1), end: Self.lsn("0/2000000"))
         #expect(shared(first, 3) == part(1, "0/0", "0/2000000"))
         let newer = LocalWALEnd.standby(Timeline(4), replayed: Self.lsn("0/6000000"))
         #expect(shared(newer, 3) == part(2, "0/3000000", "0/5000000"))
@@ -118,7 +118,7 @@ import Testing
     @Test func `other bytes are another timeline, whatever the numbers say`() {
         let part = TimelineRange(timeline: Timeline(3), begin: Self.lsn("0/5000000"), end: Self.lsn("0/6000000"))
         for verdict in [
-            DivergenceVerdict.notDiverged, .diverged(because: "x"), .dependsOnCheckpointEnd(switchpoint: .zero),
+            DivergenceVerdict.notDiverged, .diverged(because: "x"),
         ] {
             #expect(isForked(DivergenceCheck.refine(verdict, withByteComparison: .different(at: part.begin), of: part)))
             #expect(DivergenceCheck.refine(verdict, withByteComparison: .equal, of: part) == verdict)
@@ -163,17 +163,6 @@ import Testing
             .standby(Timeline(2), replayed: .zero), leaderTimeline: Timeline(3), leaderHistory: nil)
         #expect(verdict == .unknown("the leader has no history file for timeline 3"))
     }
-
-    @Test func `a former primary may follow only when its log ends exactly where the leader left it`() {
-        let point = Self.lsn("0/5000000")
-        #expect(DivergenceCheck.evaluate(checkpointEnd: point, switchpoint: point) == .notDiverged)
-        for end in [Self.lsn("0/4FFFFF0"), nil] {
-            guard case .diverged = DivergenceCheck.evaluate(checkpointEnd: end, switchpoint: point) else {
-                Issue.record("\(String(describing: end)) was taken as the same")
-                continue
-            }
-        }
-    }
 }
 
 @Suite struct LocalPositionTests {
@@ -187,7 +176,7 @@ import Testing
     private func unexpected() -> SystemIdentifier { preconditionFailure("a system identifier") }
 
     @Test func `a stopped primary ends with its checkpoint, a standby where it replayed to`() {
-        #expect(LocalWALEnd(control(.shutDown)) == .formerPrimary(Timeline(2), checkpoint: LSN(500)))
+        #expect(LocalWALEnd(control(.shutDown)) == .formerPrimary(Timeline(2), end: LSN(501)))
         #expect(LocalWALEnd(control(.shutDownInRecovery)) == .standby(Timeline(3), replayed: LSN(700)))
         #expect(LocalWALEnd(control(.inArchiveRecovery)) == .standby(Timeline(3), replayed: LSN(700)))
     }
@@ -195,7 +184,7 @@ import Testing
     @Test func `recovery that recovered nothing yet leaves a primary`() {
         var control = control(.inArchiveRecovery)
         control.minimumRecoveryEnd = .zero
-        #expect(LocalWALEnd(control) == .formerPrimary(Timeline(2), checkpoint: LSN(500)))
+        #expect(LocalWALEnd(control) == .formerPrimary(Timeline(2), end: LSN(501)))
     }
 
     @Test(arguments: [ControlState.inProduction, .inCrashRecovery, .shuttingDown, .startingUp])

@@ -1,7 +1,10 @@
-// The WAL samples and the pg_waldump output that a divergence check uses.
+// The WAL samples of a divergence check, and members that it must not refuse.
 
 import PatroniClusterModel
 import PatroniHA
+import PatroniPlatform
+import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -32,38 +35,58 @@ import Testing
     }
 }
 
-@Suite(.fewAtATime) struct WalDumpTextTests {
-    private let line =
-        "rmgr: XLOG        len (rec/tot):    114/   114, tx:          0, lsn: 0/0182E220, prev 0/0182E1E8, desc: "
-        + "CHECKPOINT_SHUTDOWN redo 0/182E220; tli 1; prev tli 1; fpw true; xid 0:734; oid 13013; shutdown"
-
-    @Test(arguments: [
-        "pg_waldump: error: error in WAL record at 0/182E220: invalid record length at 0/182E298: wanted 24, got 0",
-        "pg_waldump: error: error in WAL record at 0/182E220: invalid record length at 0/182E298: "
-            + "expected at least 24, got 0",
-        "pg_waldump: fatal: error in WAL record at 0/182E220: record with incorrect prev-link 0/1000028 at 0/182E298",
-        "pg_waldump: error: error in WAL record at 0/0182E220: invalid record length at 0/0182E298: "
-            + "expected at least 24, got 0",
-        "pg_waldump: error: error in WAL record at 0/182E220: invalid magic number 0000 in WAL segment "
-            + "000000010000000000000001, LSN 0/182E298, offset 8544920",
-    ])
-    func `the end of the last record is where pg_waldump stops`(_ complaint: String) {
-        let end = WALDump.end(ofLastRecord: LSN("0/182E220") ?? .zero, output: line + "\n", errors: complaint + "\n")
-        #expect(end == LSN("0/182E298"))
+@Suite(.fewAtATime) struct UndivergedMemberTests {
+    private func verdict(on member: TestMember, endingAt end: LocalWALEnd, against leader: TestMember) async
+        -> DivergenceVerdict
+    {
+        await member.rewind.checkDivergence(end, against: ServerAddress(leader.endpoint), by: soon())
     }
 
-    @Test func `a complaint that names no end, or is about another record, tells nothing`() {
-        for complaint in [
-            "pg_waldump: error: error in WAL record at 0/182E220: out of memory",
-            "pg_waldump: error: error in WAL record at 0/182E2F0: invalid record length at 0/182E298: wanted 24, got 0",
-        ] {
-            let end = WALDump.end(ofLastRecord: LSN("0/182E220") ?? .zero, output: line + "\n", errors: complaint)
-            #expect(end == nil)
+    private func flushedLSN(of member: TestMember) async throws -> LSN {
+        try #require(try await member.value("SELECT pg_current_wal_flush_lsn()").flatMap { LSN($0) })
+    }
+
+    @Test func `the comparison succeeds although the leader refuses SQL sessions`() async throws {
+        try await withReplicatingPair { leader, replica in
+            let end = LocalWALEnd.standby(Timeline(1), replayed: try await flushedLSN(of: leader))
+            try await leader.value("UPDATE pg_database SET datallowconn = false")
+            #expect(await verdict(on: replica, endingAt: end, against: leader) == .notDiverged)
         }
     }
 
-    @Test func `a record that is not the last has no end that counts`() {
-        let end = WALDump.end(ofLastRecord: LSN("0/182E220") ?? .zero, output: line + "\n" + line + "\n", errors: "")
-        #expect(end == nil)
+    @Test func `a snapshot of the leader can follow it, unless it has written WAL of its own`() async throws {
+        try await withReplicatingPair { copy, leader in
+            try await copy.stop()
+            try await leader.promote()
+            try await leader.value("INSERT INTO t VALUES (2)")
+            let end = try await flushedLSN(of: leader)
+            let last = WALRange(start: LSN(end.rawValue - 1), count: 1)
+            let name = last.segmentFileName(on: Timeline(2), segmentSize: 1 << 24)
+            var bytes = try FileReading.readRange(
+                of: leader.server.files.walDirectory.appending(name), from: 0, count: 1 << 24)
+            try await leader.value("INSERT INTO t VALUES (3)")
+            for isPrefix in [true, false] {
+                if !isPrefix { bytes[last.offsetInSegment(segmentSize: 1 << 24)] ^= 1 }
+                try AtomicFile.write(copy.server.files.walDirectory.appending(name), bytes)
+                let result = await verdict(on: copy, endingAt: .formerPrimary(Timeline(2), end: end), against: leader)
+                #expect((result == .notDiverged) == isPrefix, "\(result)")
+            }
+        }
+    }
+
+    @Test func `old pages after a segment switch are not compared`() async throws {
+        try await withReplicatingPair { leader, replica in
+            try await leader.value("INSERT INTO t VALUES (2)")
+            let name = try #require(try await leader.value("SELECT pg_walfile_name(pg_switch_wal())"))
+            try await leader.value("INSERT INTO t VALUES (3)")
+            try await replica.catchUp(with: leader)
+            let path = replica.server.files.walDirectory.appending(name)
+            let start = try FileReading.readRange(of: path, from: 0, count: (1 << 24) - 8192)
+            try AtomicFile.write(path, start + start.prefix(8192))
+            let end = LSN(try #require(LSN(startOfSegment: name, size: 1 << 24)).rawValue + 1 << 24)
+            #expect(
+                await verdict(on: replica, endingAt: .standby(Timeline(1), replayed: end), against: leader)
+                    == .notDiverged)
+        }
     }
 }

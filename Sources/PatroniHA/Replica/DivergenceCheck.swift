@@ -7,20 +7,18 @@ import PatroniClusterModel
 package enum LocalWALEnd: Sendable, Hashable, CustomStringConvertible {
     /// A running or stopped replica that has replayed up to this LSN.
     case standby(Timeline, replayed: LSN)
-    /// A cleanly stopped primary whose last checkpoint starts at this LSN.
-    case formerPrimary(Timeline, checkpoint: LSN)
-    /// A primary that has crashed, and whose last complete record ends at this LSN.
-    case crashedPrimary(Timeline, end: LSN)
+    /// A stopped or crashed primary whose last complete record ends at this LSN.
+    case formerPrimary(Timeline, end: LSN)
 
     package var timeline: Timeline {
         switch self {
-        case .standby(let timeline, _), .formerPrimary(let timeline, _), .crashedPrimary(let timeline, _): timeline
+        case .standby(let timeline, _), .formerPrimary(let timeline, _): timeline
         }
     }
 
-    var lsn: LSN {
+    package var lsn: LSN {
         switch self {
-        case .standby(_, let lsn), .formerPrimary(_, let lsn), .crashedPrimary(_, let lsn): lsn
+        case .standby(_, let lsn), .formerPrimary(_, let lsn): lsn
         }
     }
 
@@ -34,7 +32,7 @@ package enum LocalWALEnd: Sendable, Hashable, CustomStringConvertible {
     }
 
     /// Reads the position of a stopped server. Returns nil after a crash, because the end of its WAL is then unknown
-    /// (HA-077).
+    /// (HA-077). For a primary, the result is a lower bound: it includes only the first byte of the shutdown checkpoint.
     package init?(_ control: ControlData) {
         switch control.state {
         case .shutDownInRecovery, .inArchiveRecovery:
@@ -46,7 +44,7 @@ package enum LocalWALEnd: Sendable, Hashable, CustomStringConvertible {
             fallthrough
         case .shutDown:
             guard let timeline = control.timeline, let checkpoint = control.checkpoint else { return nil }
-            self = .formerPrimary(timeline, checkpoint: checkpoint)
+            self = .formerPrimary(timeline, end: LSN(checkpoint.rawValue + 1))
         case .startingUp, .shuttingDown, .inCrashRecovery, .inProduction: return nil
         }
     }
@@ -60,9 +58,6 @@ package enum DivergenceVerdict: Sendable, Hashable {
     /// Two members were promoted to timelines with the same ID. Neither pg_rewind nor a WAL sender detects the
     /// difference, so the member must be reinitialized.
     case conflictingTimeline(because: String)
-    /// The result depends on where the former primary's shutdown checkpoint record ends. The WAL has diverged unless
-    /// that record ends exactly at `switchpoint`.
-    case dependsOnCheckpointEnd(switchpoint: LSN)
     case unknown(String)
 }
 
@@ -87,6 +82,7 @@ package struct TimelineRange: Sendable, Hashable {
 
 /// The result of comparing the WAL bytes of two servers.
 package enum WALComparison: Sendable, Hashable {
+    /// The end of the range matches, and so does every other sample.
     case equal
     /// The two servers have different WAL in the range that starts at this LSN, although the timeline ID is the same.
     case different(at: LSN)
@@ -98,10 +94,11 @@ package enum DivergenceCheck {
     /// Compares the end of the local WAL with the leader's timeline history. `leaderHistory` lists where the leader's
     /// earlier timelines ended, oldest first, and is required if the leader's timeline is newer (HA-237). `ownHistory`
     /// is the same list for this server, or nil if the history file is missing. `leaderEnd` is the end of the leader's
-    /// WAL, queried after the end of the local WAL was read.
+    /// WAL, queried after the end of the local WAL was read. `hasEqualWAL` is whether the bytes of the last common range are
+    /// known to match.
     package static func evaluate(
         _ local: LocalWALEnd, leaderTimeline: Timeline, leaderHistory: TimelineHistory?,
-        ownHistory: TimelineHistory? = nil, leaderEnd: LSN? = nil
+        ownHistory: TimelineHistory? = nil, leaderEnd: LSN? = nil, hasEqualWAL: Bool = false
     ) -> DivergenceVerdict {
         let own = local.timeline
         if own > leaderTimeline {
@@ -109,7 +106,8 @@ package enum DivergenceCheck {
         }
         if own == leaderTimeline {
             return evidenceOfConflictingTimeline(
-                of: local, leaderHistory: leaderHistory, ownHistory: ownHistory, leaderEnd: leaderEnd
+                of: local, leaderHistory: leaderHistory, ownHistory: ownHistory, leaderEnd: leaderEnd,
+                hasEqualWAL: hasEqualWAL
             )
             .map { .conflictingTimeline(because: $0) } ?? .notDiverged
         }
@@ -135,21 +133,11 @@ package enum DivergenceCheck {
                         \(switchpoint)
                         """
                 ) : .notDiverged
-        case .crashedPrimary(_, let end):
+        case .formerPrimary(_, let end):
             return end > switchpoint
                 ? .diverged(
                     because: "local WAL ends at \(end), but the leader forked from timeline \(own) at \(switchpoint)")
                 : .notDiverged
-        case .formerPrimary(_, let checkpoint):
-            return checkpoint >= switchpoint
-                ? .diverged(
-                    because:
-                        """
-                        the last local checkpoint is at \(checkpoint), but the leader forked from timeline \(own) at \
-                        \(switchpoint)
-                        """
-                )
-                : .dependsOnCheckpointEnd(switchpoint: switchpoint)
         }
     }
 
@@ -216,7 +204,8 @@ package enum DivergenceCheck {
     /// there is none. This can happen if members in different network partitions choose the same timeline ID for their
     /// promotions.
     private static func evidenceOfConflictingTimeline(
-        of local: LocalWALEnd, leaderHistory: TimelineHistory?, ownHistory: TimelineHistory?, leaderEnd: LSN?
+        of local: LocalWALEnd, leaderHistory: TimelineHistory?, ownHistory: TimelineHistory?, leaderEnd: LSN?,
+        hasEqualWAL: Bool
     ) -> String? {
         let own = local.timeline
         if let leaderHistory, let ownHistory,
@@ -224,9 +213,9 @@ package enum DivergenceCheck {
         {
             return difference
         }
-        // A former primary and the leader cannot share a timeline, because every promotion creates a new one. Timeline 1 is
-        // the exception, because the leader might run on a copy of the stopped primary's files.
-        if local.isOfPrimary, own > Timeline(1) {
+        // Every promotion creates a timeline, so two primaries share one only if one of them runs on a copy of the other's
+        // files, such as a storage snapshot. No promotion has created timeline 1.
+        if local.isOfPrimary, own > Timeline(1), !hasEqualWAL {
             return "both this server and the leader have been a primary on timeline \(own)"
         }
         return conflictMessage(ifLeaderEnd: leaderEnd, isBehind: local.lsn, on: own)
@@ -255,20 +244,6 @@ package enum DivergenceCheck {
             this server and the leader have different timelines with the same ID \(timeline) (local history: \
             \(parts(ours)); leader's history: \(parts(theirs)))
             """
-    }
-
-    /// Decides whether a former primary has diverged by comparing the end of its shutdown checkpoint with the
-    /// switchpoint. An unknown checkpoint end counts as diverged. An unnecessary rewind is cheap, whereas a skipped
-    /// rewind corrupts the replica.
-    package static func evaluate(checkpointEnd: LSN?, switchpoint: LSN) -> DivergenceVerdict {
-        guard let checkpointEnd else {
-            return .diverged(because: "could not read the end of the last local checkpoint record")
-        }
-        return checkpointEnd == switchpoint
-            ? .notDiverged
-            : .diverged(
-                because:
-                    "local WAL ends at \(checkpointEnd), but the leader forked from this timeline at \(switchpoint)")
     }
 }
 

@@ -14,6 +14,16 @@ package struct SystemIdentity: Sendable, Hashable {
 
 /// Runs commands on short-lived replication connections, so that they occupy a WAL sender only briefly.
 package enum ReplicationCommands {
+    /// Opens a replication connection, and determines whether the server is in recovery.
+    static func connect(_ parameters: ConnectionString, by deadline: Moment, time: any TimeSource)
+        async throws(SQLError) -> (connection: SQLConnection, isInRecovery: Bool)
+    {
+        var parameters = parameters
+        parameters["options"] = "-c default_transaction_read_only=off"
+        let connection = try await SQLConnection.open(parameters, by: deadline, time: time)
+        return (connection, try await connection.execute("SHOW transaction_read_only", by: deadline).first?[0] == "on")
+    }
+
     /// Runs IDENTIFY_SYSTEM on a new connection. `parameters` is a replication connection string from
     /// ``PostgresSettings``.
     package static func identifySystem(

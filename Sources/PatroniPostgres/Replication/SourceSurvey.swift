@@ -70,11 +70,10 @@ struct SourceSurvey: Sendable {
     private static func query(
         _ address: ServerAddress, _ settings: PostgresSettings, by deadline: Moment, time: any TimeSource
     ) async throws(SQLError) -> Host {
-        var parameters = settings.replicationConnection(to: address)
-        parameters["options"] = "-c default_transaction_read_only=off"
-        let connection = try await SQLConnection.open(parameters, by: deadline, time: time)
+        let (connection, isInRecovery) = try await ReplicationCommands.connect(
+            settings.replicationConnection(to: address), by: deadline, time: time)
         var role = Host.Role.primary
-        if try await connection.execute("SHOW transaction_read_only", by: deadline).first?[0] == "on" {
+        if isInRecovery {
             // The statement fails on a server that has never had the parameter.
             let rows = try? await connection.execute("SHOW \(RecoverySettings.standbyLeaderParameter)", by: deadline)
             role = rows?.first?[0] == "on" ? .standbyLeader : .replica

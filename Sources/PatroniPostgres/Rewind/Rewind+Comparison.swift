@@ -13,19 +13,20 @@ extension Rewind {
     func compareWAL(
         of part: TimelineRange, ours: [Timeline], theirs: [Timeline], _ leader: ServerAddress, by deadline: Moment
     ) async -> WALComparison {
+        let found: WALComparison
         do throws(SQLError) {
             let connection = try await SQLConnection.open(sourceConnection(leader), by: deadline, time: time)
-            let found = await WALComparator(walDirectory: server.files.walDirectory, leader: connection)
+            found = await WALComparator(walDirectory: server.files.walDirectory, leader: connection)
                 .compare(
                     part, laterLocalTimelines: ours.filter { $0 > part.timeline },
                     laterLeaderTimelines: theirs.filter { $0 > part.timeline },
                     by: deadline)
             await connection.close()
-            if case .unknown(let reason) = found {
-                logger.info("could not compare the local WAL with the leader's to check for divergence: \(reason)")
-            }
-            return found
-        } catch { return .unknown("\(error)") }
+        } catch { found = .unknown("\(error)") }
+        if case .unknown(let reason) = found {
+            logger.info("could not compare the local WAL with the leader's to check for divergence: \(reason)")
+        }
+        return found
     }
 
     /// Returns whether pg_rewind has finished and the server has not started since.

@@ -48,14 +48,16 @@ package struct Rewind: Sendable {
         _ local: LocalWALEnd, isStopped: Bool = false, against leader: ServerAddress, by deadline: Moment
     ) async -> DivergenceVerdict {
         logger.info("Local \(local)")
-        if let problem = await rewindSourceProblem(with: leader, allowsLoginFailure: true, by: deadline) {
-            return .unknown(problem)
-        }
         let identity: SystemIdentity
         var history: TimelineHistory?
         do throws(SQLError) {
-            let connection = try await SQLConnection.open(
+            // Commits that wait for this replica can use up the leader's connections, so the verdict needs no SQL session.
+            let (connection, isInRecovery) = try await ReplicationCommands.connect(
                 server.settings.replicationConnection(to: leader), by: deadline, time: time)
+            if isInRecovery {
+                await connection.close()
+                return .unknown(Self.sourceIsInRecovery)
+            }
             identity = try await ReplicationCommands.identifySystem(connection, by: deadline)
             logger.info("primary_timeline=\(identity.timeline)")
             if let problem = await systemIdentifierMismatch(identity, leader, by: deadline) {
@@ -88,28 +90,23 @@ package struct Rewind: Sendable {
         let own = local.timeline
         let ownHistory = await offPool { [wal = server.files.walDirectory] in HistoryFile.read(own, in: wal)?.history }
         let isRewound = await isFreshlyRewound()
-        var verdict = DivergenceCheck.evaluate(
-            local, leaderTimeline: identity.timeline, leaderHistory: history, ownHistory: ownHistory,
-            leaderEnd: isRewound ? nil : identity.lsn)
-        if let part = DivergenceCheck.lastCommonRange(
-            local, leaderTimeline: identity.timeline, history: history, ownHistory: ownHistory,
-            leaderEnd: identity.lsn)
-        {
-            let bytes = await compareWAL(
+        let part = DivergenceCheck.lastCommonRange(
+            local, leaderTimeline: identity.timeline, history: history, ownHistory: ownHistory, leaderEnd: identity.lsn)
+        var bytes = WALComparison.unknown("the servers have no WAL in common")
+        if let part {
+            bytes = await compareWAL(
                 of: isRewound ? part.firstRecord : part, ours: (ownHistory?.rows.map(\.timeline) ?? []) + [own],
                 theirs: (history?.rows.map(\.timeline) ?? []) + [identity.timeline], leader, by: deadline)
-            verdict = DivergenceCheck.refine(verdict, withByteComparison: bytes, of: part)
         }
+        var verdict = DivergenceCheck.evaluate(
+            local, leaderTimeline: identity.timeline, leaderHistory: history, ownHistory: ownHistory,
+            leaderEnd: isRewound ? nil : identity.lsn, hasEqualWAL: bytes == .equal)
+        if let part { verdict = DivergenceCheck.refine(verdict, withByteComparison: bytes, of: part) }
         if isStopped, verdict == .notDiverged {
             await removeWALNotInLeaderHistory(
                 after: local, leaderTimeline: identity.timeline, leaderHistory: history, leader: leader, by: deadline)
         }
-        guard case .dependsOnCheckpointEnd(let switchpoint) = verdict,
-            case .formerPrimary(let timeline, let checkpoint) = local
-        else { return verdict }
-        let end = await WALDump(files: server.files, binaries: binaries).end(
-            ofLastRecord: checkpoint, timeline, by: deadline)
-        return DivergenceCheck.evaluate(checkpointEnd: end, switchpoint: switchpoint)
+        return verdict
     }
 
     /// Returns an error message if the leader's system identifier differs from the local one. An unrelated cluster must
@@ -129,28 +126,15 @@ package struct Rewind: Sendable {
         return problem
     }
 
-    /// Returns the reason why the leader cannot be the source for pg_rewind, or nil if it is a reachable primary. If
-    /// `allowsLoginFailure` is true, a rejected login also returns nil. That option is for callers that need only the
-    /// replication connection.
-    private func rewindSourceProblem(
-        with leader: ServerAddress, allowsLoginFailure: Bool = false, by deadline: Moment
-    ) async -> String? {
+    private static let sourceIsInRecovery = "Leader is still in_recovery and therefore can't be used for rewind"
+
+    /// Returns the reason why the leader cannot be the source for pg_rewind, or nil if it is a reachable primary.
+    private func rewindSourceProblem(with leader: ServerAddress, by deadline: Moment) async -> String? {
         do throws(SQLError) {
             let query = "SELECT pg_catalog.pg_is_in_recovery()"
             let rows = try await SQLConnection.queryOnce(sourceConnection(leader), query, by: deadline, time: time)
-            return rows.first?[0] == "f"
-                ? nil : "Leader is still in_recovery and therefore can't be used for rewind"
-        } catch {
-            if allowsLoginFailure, case .cannotConnect(.authenticationFailed, let message) = error {
-                logger.warning(
-                    """
-                    could not authenticate to the leader, so the divergence check compares timeline IDs but not WAL \
-                    contents: \(message)
-                    """)
-                return nil
-            }
-            return "could not query the leader: \(error)"
-        }
+            return rows.first?[0] == "f" ? nil : Self.sourceIsInRecovery
+        } catch { return "could not query the leader: \(error)" }
     }
 
     /// Returns the connection string for pg_rewind's source server.

@@ -114,8 +114,6 @@ final class Rewinder {
             formerPrimary.recordComparisonWithLeader(hasDiverged: true)
             log.error("the local timeline has diverged from \(name) despite an identical timeline ID: \(reason)")
             return .needsReinit(reason)
-        case .dependsOnCheckpointEnd:
-            return .comparisonFailed("could not determine the end LSN of the last local checkpoint")
         case .unknown(let reason): return .comparisonFailed(reason)
         }
     }
@@ -137,8 +135,8 @@ final class Rewinder {
         return true
     }
 
-    /// Returns the end of the local WAL, and whether the server is stopped (HA-235). A crashed primary's WAL is read
-    /// from `pg_wal`, because crash recovery would append a checkpoint and so make the server diverge.
+    /// Returns the end of the local WAL, and whether the server is stopped (HA-235). A former primary's WAL is read
+    /// from `pg_wal`. Crash recovery would append a checkpoint, and so make the server diverge.
     private func findEndOfWAL(_ rewind: Rewind) async throws(JobFailure) -> (LocalWALEnd, isStopped: Bool) {
         if let running = try? await connections.statusInspector.queryRunningServer(by: time.now + .seconds(2)) {
             guard let position = LocalWALEnd(running) else {
@@ -159,7 +157,18 @@ final class Rewinder {
         }
         let files = rewind.server.files
         let isFormerPrimary = await offPool { FormerPrimaryRecovery.isPending(in: files) }
-        if !isFormerPrimary, let position = LocalWALEnd(control) { return (position, isStopped: !tracker.isRunning) }
+        if !isFormerPrimary, var position = LocalWALEnd(control) {
+            let timeline = position.timeline
+            if control.state == .shutDown, let checkpoint = control.checkpoint,
+                let last = await offPool({
+                    UnreplayedWALScanner.findLastRecord(in: files.walDirectory, from: checkpoint, on: timeline)
+                }),
+                last.timeline == timeline
+            {
+                position = .formerPrimary(timeline, end: max(last.end, position.lsn))
+            }
+            return (position, isStopped: !tracker.isRunning)
+        }
         guard isFormerPrimary || control.state.wasPrimary, await !rewind.hasBackupLabel() else {
             throw JobFailure("the base backup has not been started yet")
         }
@@ -174,7 +183,7 @@ final class Rewinder {
         else { throw JobFailure("could not read the WAL after the last checkpoint") }
         let position: LocalWALEnd =
             control.state.wasPrimary
-            ? .crashedPrimary(last.timeline, end: last.end) : .standby(last.timeline, replayed: last.end)
+            ? .formerPrimary(last.timeline, end: last.end) : .standby(last.timeline, replayed: last.end)
         return (position, isStopped: !tracker.isRunning)
     }
 

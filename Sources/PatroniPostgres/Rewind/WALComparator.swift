@@ -40,6 +40,9 @@ struct WALRange: Sendable, Hashable {
     /// The position of `xlp_pageaddr` in a segment file.
     static let addressField = (offset: 8, count: 8)
 
+    /// The start of the last page that the range touches.
+    var lastPage: LSN { LSN((start.rawValue + UInt64(count) - 1) / 8192 * 8192) }
+
     /// Returns whether a file with this `xlp_pageaddr` holds the range's segment. PostgreSQL can recycle an old file
     /// under the name of a timeline's last segment, which a promotion has renamed.
     func isInFile(withAddress bytes: [UInt8]?, segmentSize: UInt64) -> Bool {
@@ -74,8 +77,9 @@ struct WALComparator {
             else {
                 return .unknown("could not read the leader's WAL segment size")
             }
-            var result = WALComparison.unknown("the WAL of timeline \(part.timeline) is no longer available")
+            var isEndEqual = false
             for range in WALRange.samples(from: part.begin, to: part.end, segmentSize: UInt64(size)) {
+                isEndEqual = false
                 guard
                     let own = await readLocal(range, [part.timeline] + laterLocalTimelines, UInt64(size), by: deadline),
                     own.contains(where: { $0 != 0 }),
@@ -83,12 +87,14 @@ struct WALComparator {
                         range, [part.timeline] + laterLeaderTimelines, UInt64(size), by: deadline)
                 else { continue }
                 if own != other { return .different(at: range.start) }
-                result = .equal
+                isEndEqual = true
             }
-            return result
+            return isEndEqual ? .equal : .unknown("the WAL of timeline \(part.timeline) is no longer available")
         } catch { return .unknown("\(error)") }
     }
 
+    /// Returns nil unless the range ends on a page of the current WAL. After a segment switch, the rest of a recycled file can
+    /// still contain old pages.
     private func readLocal(
         _ range: WALRange, _ timelines: [Timeline], _ segment: UInt64, by deadline: Moment
     ) async -> [UInt8]? {
@@ -96,8 +102,10 @@ struct WALComparator {
             let path = walDirectory.appending(range.segmentFileName(on: timeline, segmentSize: segment))
             let read = await offPool(by: deadline) { () -> [UInt8]? in
                 let field = WALRange.addressField
-                let address = try? FileReading.readRange(of: path, from: field.offset, count: field.count)
-                guard range.isInFile(withAddress: address, segmentSize: segment) else { return nil }
+                let page = range.lastPage.rawValue
+                let address = try? FileReading.readRange(
+                    of: path, from: Int(page % segment) + field.offset, count: field.count)
+                guard address == withUnsafeBytes(of: page, Array.init) else { return nil }
                 return try? FileReading.readRange(
                     of: path, from: range.offsetInSegment(segmentSize: segment), count: range.count)
             }

@@ -113,9 +113,6 @@ extension ModelPostgresServers {
             verdict = DivergenceCheck.refine(
                 verdict, withByteComparison: compareWAL(of: part, on: id.index, withLeader: leader.index), of: part)
         }
-        if case .dependsOnCheckpointEnd(let switchpoint) = verdict {
-            verdict = DivergenceCheck.evaluate(checkpointEnd: servers[id.index].walEnd, switchpoint: switchpoint)
-        }
         if verdict == .notDiverged, servers[id.index].phase == .stopped {
             removeUnreplayedDivergedWAL(after: local, on: id.index, leader: leader.index)
         }
@@ -124,7 +121,6 @@ extension ModelPostgresServers {
         case .diverged: return .diverged
         case .conflictingTimeline(let why): return .needsReinit(why)
         case .unknown(let why): return .comparisonFailed(why)
-        case .dependsOnCheckpointEnd: return .comparisonFailed("the end of our last checkpoint is not known")
         }
     }
 
@@ -162,7 +158,7 @@ extension ModelPostgresServers {
         }
         guard servers[index].phase == .stopped else { return nil }
         if let position = LocalWALEnd(controlData(of: files)) { return position }
-        return files.hasBackupLabel ? nil : .crashedPrimary(files.wal.timeline, end: files.wal.end)
+        return files.hasBackupLabel ? nil : .formerPrimary(files.wal.timeline, end: files.wal.end)
     }
 
     /// Runs crash recovery in single-user mode. Recovery writes a checkpoint record, even on a former replica, so this

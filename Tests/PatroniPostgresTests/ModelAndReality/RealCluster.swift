@@ -157,7 +157,7 @@ final class RealCluster: Sendable {
         case .notDiverged: return "none"
         case .diverged: return "diverged"
         case .conflictingTimeline: return "forked"
-        case .unknown, .dependsOnCheckpointEnd: return "unknown"
+        case .unknown: return "unknown"
         }
     }
 
@@ -168,7 +168,7 @@ final class RealCluster: Sendable {
         if let position = LocalWALEnd(control) { return position }
         guard let checkpoint = control.checkpoint, let timeline = control.timeline else { return nil }
         return UnreplayedWALScanner.findLastRecord(in: member.server.files.walDirectory, from: checkpoint, on: timeline)
-            .map { .crashedPrimary($0.timeline, end: $0.end) }
+            .map { .formerPrimary($0.timeline, end: $0.end) }
     }
 
     // MARK: looking
