@@ -16,7 +16,7 @@ struct EarlyTakeover: Sendable {
     }
 
     /// The unreplayed WAL that does not delay a promotion. It covers a record that was received only in part.
-    private static let negligibleBacklog = ByteCount(64 << 10)
+    fileprivate static let negligibleBacklog = ByteCount(64 << 10)
 
     let primary: PrimaryState
     /// The ordinary election without the primary, with every limit that the operator has set.
@@ -29,7 +29,7 @@ struct EarlyTakeover: Sendable {
     func obstacle(to candidate: Candidate) -> Reason? {
         guard primary == .stoppedServing else { return .primaryMightBeServing }
         // A promotion waits for the replay anyway, and the primary might return meanwhile.
-        guard hasReplayedItsWAL(candidate) else { return .replayingBeforeTakeover }
+        guard candidate.hasReplayedItsWAL else { return .replayingBeforeTakeover }
         let needsStandby = settings.isSynchronous && settings.isSynchronousModeStrict
         return !needsStandby || standbys.contains { canConfirmCommits($0, of: candidate) }
             ? nil : .couldNotCommitAfterTakeover
@@ -40,17 +40,18 @@ struct EarlyTakeover: Sendable {
         election.winner.flatMap { election[$0] }.flatMap { obstacle(to: $0) == nil ? $0 : nil }
     }
 
-    private func hasReplayedItsWAL(_ replica: Candidate) -> Bool {
-        let end = replica.lastRecord?.end ?? replica.lsn
-        return replica.replayedLSN.map { $0.lag(behind: end) <= Self.negligibleBacklog } ?? true
-    }
-
     /// A replica follows the new timeline only after it has replayed the old one. If it is ahead, it needs a rewind.
     private func canConfirmCommits(_ standby: Candidate, of successor: Candidate) -> Bool {
         standby.name != successor.name && standby.isReplica && standby.canBeSynchronous
             && CrossSitePolicy(settings.crossSiteMode, primarySite: successor.site).allows(standby.site)
-            && standby.timeline == successor.timeline && hasReplayedItsWAL(standby) && standby.lsn <= successor.lsn
+            && standby.timeline == successor.timeline && standby.hasReplayedItsWAL && standby.lsn <= successor.lsn
             && standby.lsn.lag(behind: successor.lsn) <= max(settings.maximumLagOnFailover, Self.negligibleBacklog)
+    }
+}
+
+extension Candidate {
+    var hasReplayedItsWAL: Bool {
+        replayedLSN.map { $0.lag(behind: lastRecord?.end ?? lsn) <= EarlyTakeover.negligibleBacklog } ?? true
     }
 }
 

@@ -78,7 +78,7 @@ struct Candidate: Sendable, Hashable {
         isRebuilding = member?.rebuild?.step == .replay
         let hasWatchdogFailed = response?.hasWatchdogFailed == true && !settings.isPaused
         isReturningLeader = response?.isRecoveringAsLeader == true && !isUnconfirmedClone && !hasWatchdogFailed
-        canBeSynchronous = tags.canBeSynchronous
+        canBeSynchronous = tags.canBeSynchronous && !tags.isArchiveOnly
         isPromotable = (tags.isEligibleForPromotion || isReturningLeader) && !hasWatchdogFailed
         // The member key outlasts an agent that is stalled by its recovery.
         isStarting = server.position == nil && (isReturningLeader || (response?.state ?? member?.state) == .starting)

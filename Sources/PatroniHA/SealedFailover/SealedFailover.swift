@@ -182,13 +182,17 @@ enum SealedFailover {
             "seal",
             """
             If no member can reach the leader, this replica stops receiving WAL from the leader. The replica then \
-            cannot confirm any further commits. This step is called sealing.
+            cannot confirm any further commits. This step is called sealing. A replica first replays its WAL, unless \
+            another one needs its seal to take over.
             """
         ) { situation in
             guard !situation.isSealed, let leader = situation.leader,
                 let stamp = situation.takeoverList?.versionQualifiedByKey
             else { return nil }
             let seal = Seal(leader: leader, takeoverListVersion: stamp)
+            guard situation.hasPerformed(.sealAgainstLeader(seal)) || isReadyToSeal(situation) else {
+                return .endCycle(.replayingBeforeTakeover, again: .milliseconds(100))
+            }
             // After sealing, start a new HA cycle at once to read this member's final LSN.
             return situation.hasPerformed(.sealAgainstLeader(seal))
                 ? .endCycle(.sealed(against: leader), again: .zero)
@@ -271,21 +275,38 @@ enum SealedFailover {
         return election
     }
 
+    /// PostgreSQL restarts the WAL receiver only at the end of the replay. If the leader returns, a replica that has sealed
+    /// with a backlog therefore receives nothing until then.
+    private static func isReadyToSeal(_ situation: Situation) -> Bool {
+        let takeover = takeover(from: .stoppedServing, situation)
+        let own = takeover.election.own
+        return own.hasReplayedItsWAL
+            || takeover.election.candidates.contains {
+                $0.hasSealed && $0.obstacle == nil && $0.lsn >= own.lsn && takeover.obstacle(to: $0) == nil
+            }
+    }
+
     /// The seal records that no member has reached the leader. A leader that returns cancels it.
     private static func takeoverObstacle(_ situation: Situation) -> Reason? {
-        let (cluster, election) = (situation.cluster ?? Cluster(), election(situation))
-        // That standby is about to seal, and would diverge. The wait is bounded, because it can fail first.
-        let ahead = cluster.membersMissingLeader.first {
+        let cluster = situation.cluster ?? Cluster()
+        let takeover = takeover(from: situation.isSealed ? .stoppedServing : .unknown, situation)
+        let election = takeover.election
+        // That standby is about to seal, and would diverge. Apart from its replay, the wait is bounded, because it can fail first.
+        let ahead = takeover.standbys.first {
             situation.takeoverList?.key == .sync && cluster.sync.hasStandby($0.name) && $0.name != situation.me
-                && !$0.hasSealed(on: cluster.sync.version) && $0.position ?? .zero > election.own.lsn
+                && election[$0.name] == nil && $0.lsn > election.own.lsn
+                && (election.waitsForPreferences || !$0.hasReplayedItsWAL)
         }
-        if let ahead, election.waitsForPreferences { return .yieldingTakeover(to: ahead.name) }
+        return ahead.map { .yieldingTakeover(to: $0.name) } ?? takeover.obstacle(to: election.own)
+    }
+
+    private static func takeover(from primary: EarlyTakeover.PrimaryState, _ situation: Situation) -> EarlyTakeover {
+        let cluster = situation.cluster ?? Cluster()
         let standbys = cluster.membersMissingLeader.map(PeerStatus.init(publishedBy:))
         return EarlyTakeover(
-            primary: situation.isSealed ? .stoppedServing : .unknown, election: election,
+            primary: primary, election: election(situation),
             standbys: Election(withoutLeaderOf: cluster, situation.settings, replicas: standbys).candidates,
-            settings: situation.settings
-        ).obstacle(to: election.own)
+            settings: situation.settings)
     }
 
     /// Returns the other members that have not reported the leader as unreachable and might still be able to reach it.

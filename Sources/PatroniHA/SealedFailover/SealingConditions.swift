@@ -99,6 +99,7 @@ extension Cluster {
         let policy = CrossSitePolicy(settings.crossSiteMode, primarySite: members.first { $0.name.matches(name) }?.site)
         return members.contains {
             !$0.name.matches(name) && $0.name != leaderName && $0.isRunning && $0.tags.canBeSynchronous
+                && !$0.tags.isArchiveOnly
                 && policy.allows($0.site) && isAvailable($0)
         }
     }

@@ -110,6 +110,15 @@ extension Seal {
             "nobody hears the leader", .deserted, fires: "sealed-failover/seal", doing: [.sealAgainstLeader(.against)],
             then: .settles(.sealed(against: "alpha"))),
         Row(
+            "beta would receive no WAL until it has replayed its backlog",
+            .deserted.server(.standby(at: 1 << 30, replayed: 100)),
+            fires: "sealed-failover/seal", then: .settles(.replayingBeforeTakeover)),
+        Row(
+            "beta has a backlog, but gamma needs only its seal",
+            .withBacklog.sealing { ($0.seal, $0.isSealed) = (nil, false) },
+            fires: "sealed-failover/seal", doing: [.sealAgainstLeader(.against)],
+            then: .settles(.sealed(against: "alpha"))),
+        Row(
             "enough have sealed, and then maintenance has begun", .sealed.settings { $0.isPaused = true },
             fires: "sealed-failover/maintenance", then: .settles(.leaderUnreachable("alpha"))),
         Row(
@@ -205,6 +214,10 @@ extension Seal {
             "in strict mode, gamma is a delayed replica",
             .strictWithUnlistedReplica { ($0.position, $0.replayedPosition) = (LSN(1 << 30), LSN(100)) }
                 .server(.standby(at: 1 << 30, replayed: 1 << 30)),
+            fires: "sealed-failover/take-over", then: .settles(.couldNotCommitAfterTakeover)),
+        Row(
+            "in strict mode, gamma reads only the archive",
+            .strictWithUnlistedReplica { $0.tags.values["nostream"] = true },
             fires: "sealed-failover/take-over", then: .settles(.couldNotCommitAfterTakeover)),
         Row(
             "in strict mode, gamma can follow beta", .strictWithUnlistedReplica { _ in },
