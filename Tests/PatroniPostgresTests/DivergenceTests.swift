@@ -1,6 +1,7 @@
 // The WAL samples of a divergence check, and members that it must not refuse.
 
 import PatroniClusterModel
+import PatroniConfiguration
 import PatroniHA
 import PatroniPlatform
 import PatroniSupport
@@ -70,6 +71,23 @@ import Testing
                 try AtomicFile.write(copy.server.files.walDirectory.appending(name), bytes)
                 let result = await verdict(on: copy, endingAt: .formerPrimary(Timeline(2), end: end), against: leader)
                 #expect((result == .notDiverged) == isPrefix, "\(result)")
+            }
+        }
+    }
+
+    @Test func `the archive shows that a snapshot is a copy of the leader`() async throws {
+        try await withReplicatingPair { leader, copy in
+            try await leader.value("INSERT INTO t VALUES (2)")
+            let part = TimelineRange(timeline: Timeline(1), begin: .zero, end: try await flushedLSN(of: leader))
+            try await copy.catchUp(with: leader)
+            let wal = leader.server.files.walDirectory
+            for (command, isContinued) in [
+                ("cp \(wal)/%f %p", true), ("head -c 16M /dev/zero > %p", false), ("false", false),
+            ] {
+                var server = copy.server
+                server.settings.recoveryConfiguration["restore_command"] = .string(command)
+                let rewind = Rewind(server: server, binaries: copy.programs, logger: testLogger)
+                #expect(await rewind.isContinuedInArchive(part) == isContinued, "\(command)")
             }
         }
     }

@@ -18,15 +18,21 @@ enum StartingServerRules {
                 "another-leader",
                 """
                 If a replica or standby leader is starting with the wrong upstream server, the agent restarts it with \
-                the correct one, whose WAL it might need to finish starting (HA-152).
+                the correct one, whose WAL it might need to finish starting (HA-152). With synchronous replication, the agent \
+                first compares the timelines, and rewinds a replica that has diverged.
                 """
             ) { situation in
-                let desired = UpstreamTimelineCheck.upstreamAtStartup(
-                    desired: FollowerRules.desiredUpstream(situation), situation)
+                let upstream = FollowerRules.desiredUpstream(situation)
+                let isUnverified = UpstreamTimelineCheck.isUnverifiedStandby(situation)
+                let desired =
+                    isUnverified ? upstream : UpstreamTimelineCheck.upstreamAtStartup(desired: upstream, situation)
                 guard !situation.holdsLeaderLock || desired == .remote, situation.leader != nil,
                     situation.ruleState.role != .primary,
                     let target = situation.ruleState.configuredUpstream, target != desired
                 else { return nil }
+                if isUnverified, desired != .nobody {
+                    return RejoinLeaderRules.rulesForRunningReplica.lazy.compactMap { $0.decide(situation) }.first
+                }
                 return .act(.startJob(.follow(desired, restart: true)), because: .changingUpstream(desired))
             },
         ] + StalledReplicaRules.rules + [

@@ -107,13 +107,17 @@ enum UpstreamTimelineCheck {
 
     /// Returns the upstream for a server that is about to start. A former primary starts without an upstream until
     /// divergence is ruled out. This is possible because a former primary can reach a consistent state from its own
-    /// WAL. A replica or a new clone might need WAL from its upstream to accept connections, but one that has
-    /// diverged must not confirm synchronous commits.
+    /// WAL.
     static func upstreamAtStartup(desired target: FollowTarget, _ situation: Situation) -> FollowTarget {
-        let divergence = situation.ruleState.divergence
-        let isWithheld =
-            situation.ruleState.ownTimeline != nil && divergence != .none
-            || situation.settings.isSynchronous && divergence.isConfirmed(on: nil)
-        return isWithheld && !situation.isStandbyCluster ? .nobody : target
+        let isUnverifiedPrimary = situation.ruleState.ownTimeline != nil && situation.ruleState.divergence != .none
+        return isUnverifiedPrimary && !situation.isStandbyCluster || isUnverifiedStandby(situation) ? .nobody : target
+    }
+
+    /// Whether a replica that does not accept connections might have diverged, and would confirm the leader's synchronous commits
+    /// if it connected. A base backup that has replayed nothing cannot be compared, and might need its upstream to start.
+    static func isUnverifiedStandby(_ situation: Situation) -> Bool {
+        situation.settings.isSynchronous && !situation.isStandbyCluster && situation.leader != nil
+            && situation.ruleState.divergence != .none && situation.ruleState.ownTimeline == nil
+            && [.inArchiveRecovery, .shutDownInRecovery].contains(situation.controlData?.state)
     }
 }

@@ -2,9 +2,11 @@
 
 import Logging
 import PatroniClusterModel
+import PatroniConfiguration
 import PatroniHA
 import PatroniPlatform
 import PatroniSupport
+import PatroniWAL
 import SystemPackage
 
 extension Rewind {
@@ -27,6 +29,25 @@ extension Rewind {
             logger.info("could not compare the local WAL with the leader's to check for divergence: \(reason)")
         }
         return found
+    }
+
+    /// Returns whether the archive continues a former primary's WAL, which ends with `part`. That server cannot have archived
+    /// its incomplete last segment, so a match shows that it is a copy of the server that did.
+    func isContinuedInArchive(_ part: TimelineRange) async -> Bool {
+        let wal = server.files.walDirectory
+        guard let command = server.restoreCommand,
+            let size = await offPool({ try? WALDirectory(wal, timelines: [part.timeline]).segmentSize }),
+            part.end.rawValue % size != 0,
+            let last = WALRange.samples(from: part.begin, to: part.end, segmentSize: size).last
+        else { return false }
+        let read = { @Sendable (file: FilePath) in
+            try? FileReading.readRange(of: file, from: last.offsetInSegment(segmentSize: size), count: last.count)
+        }
+        let name = last.segmentFileName(on: part.timeline, segmentSize: size)
+        let archived = try? await binaries.inspectArchivedFile(
+            name, using: command, in: server.files.dataDirectory, as: .archivedSegment, by: time.now + .seconds(60),
+            read)
+        return await offPool { archived != nil && archived == read(wal.appending(name)) }
     }
 
     /// Returns whether pg_rewind has finished and the server has not started since.

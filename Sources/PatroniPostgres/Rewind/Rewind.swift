@@ -97,6 +97,9 @@ package struct Rewind: Sendable {
             bytes = await compareWAL(
                 of: isRewound ? part.firstRecord : part, ours: (ownHistory?.rows.map(\.timeline) ?? []) + [own],
                 theirs: (history?.rows.map(\.timeline) ?? []) + [identity.timeline], leader, by: deadline)
+            if case .unknown = bytes, local.isOfPrimary, own == identity.timeline, await isContinuedInArchive(part) {
+                bytes = .equal
+            }
         }
         var verdict = DivergenceCheck.evaluate(
             local, leaderTimeline: identity.timeline, leaderHistory: history, ownHistory: ownHistory,

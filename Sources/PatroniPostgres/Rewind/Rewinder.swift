@@ -88,7 +88,6 @@ final class Rewinder {
         {
         case .notDiverged:
             if await hasUnreplayedWALBeyondFork(after: position, rewind, isStopped: isStopped, leader: leader) {
-                if isStopped { formerPrimary.withholdUpstreamAtNextStart() }
                 return .comparisonFailed("this member has WAL that \(name) lacks, but has not replayed it yet")
             }
             formerPrimary.recordComparisonWithLeader(hasDiverged: false)
@@ -268,15 +267,20 @@ final class Rewinder {
     /// Runs pg_rewind against `source`. Set `needsCheckpoint` for a remote primary, to ensure first that it has
     /// completed a checkpoint since its promotion. Only members publish that in the DCS.
     private func rewind(from source: ServerAddress, needsCheckpoint: Bool) async -> RewindOutcome {
-        guard let server = try? await instance.server() else {
+        guard var server = try? await instance.server() else {
             return .postponed("could not determine the PostgreSQL version of the data directory")
+        }
+        if !needsCheckpoint, await hasOnlyReservedConnections(source, for: server) {
+            log.warning(
+                "running pg_rewind as the superuser, because the leader has no free connection for the rewind user")
+            server.settings.rewind = nil
         }
         let rewind = Rewind(server: server, binaries: instance.binaries, logger: log, time: time)
         var outcome: RewindOutcome
         if needsCheckpoint, let problem = await rewind.ensureCheckpoint(on: source) {
             outcome = .postponed("Can not use remote_member for rewind: \(problem)")
         } else if keepsDataDirectory,
-            let path = await offPool({ FullVolume.directoryOnFullVolume(among: server.files) })
+            let path = await offPool({ FullVolume.directoryOnFullVolume(among: rewind.server.files) })
         {
             outcome = .postponed("the volume that contains \"\(path)\" is full")
         } else {
@@ -297,6 +301,20 @@ final class Rewinder {
             case .rewound, .cancelled, .failed, .refused: nil
             }
         return outcome
+    }
+
+    /// In strict mode, the commits that wait for this member can occupy all other connections until it has been rewound.
+    private func hasOnlyReservedConnections(_ leader: ServerAddress, for server: LocalServer) async -> Bool {
+        func refusal(of user: PostgresUser) async -> SQLError? {
+            do throws(SQLError) {
+                let login = server.connection(toLeader: leader, as: user)
+                try await SQLConnection.open(login, by: time.now + .seconds(10), time: time).close()
+                return nil
+            } catch { return error }
+        }
+        guard let user = server.settings.rewind, case .cannotConnect(.tooManyConnections, _)? = await refusal(of: user)
+        else { return false }
+        return await refusal(of: server.settings.superuser) == nil
     }
 
     /// False if the configuration allows deleting the data directory after a failed rewind or a divergence. A new clone

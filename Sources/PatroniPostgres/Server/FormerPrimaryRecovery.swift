@@ -30,8 +30,6 @@ final class FormerPrimaryRecovery {
     /// The server's timeline, and the newest one in the archive if the server has diverged from it.
     private var rejectedArchive: (own: Timeline, newest: Timeline)?
 
-    private var withholdsUpstream = false
-
     init(_ base: BaseComponents) { self.base = base }
 
     /// This call blocks.
@@ -80,15 +78,6 @@ final class FormerPrimaryRecovery {
         (hasDiverged, fork) = (nil, nil)
         let rewind = Rewind(server: server, binaries: instance.binaries, logger: base.log, time: base.time)
         if let problem = await rewind.recoverInSingleUserMode() { base.log.error("\(problem)") }
-    }
-
-    /// The rules set the upstream once the running server has been compared with the leader.
-    func withholdUpstreamAtNextStart() { withholdsUpstream = true }
-
-    /// Returns the role with which the server is allowed to start.
-    func restrictingUpstream(of role: StartupRole) -> StartupRole {
-        guard exchange(&withholdsUpstream, with: false), case .standby = role else { return role }
-        return .standby(.nobody)
     }
 
     func recordComparisonWithLeader(hasDiverged: Bool, at fork: LSN? = nil) {

@@ -73,7 +73,6 @@ struct PostmasterController {
 
     func start(_ start: StartupRole, timeout: Duration) async throws(JobFailure) {
         shutdown.setArchiverLimit(nil)
-        let start = formerPrimary.restrictingUpstream(of: start)
         if case .standby = start { await formerPrimary.recoverIfReplayHasFailed() }
         try await launcher.start(as: start, timeout: timeout)
         guard case .standby(.nobody) = start, await formerPrimary.needsRestartForArchive() else { return }

@@ -156,8 +156,8 @@ extension ModelPostgresServers {
         if case .standby = servers[index].phase {
             return servers[index].isFrozen ? nil : .standby(files.wal.timeline, replayed: files.replayed)
         }
-        guard servers[index].phase == .stopped else { return nil }
         if let position = LocalWALEnd(controlData(of: files)) { return position }
+        guard servers[index].phase == .stopped else { return nil }
         return files.hasBackupLabel ? nil : .formerPrimary(files.wal.timeline, end: files.wal.end)
     }
 

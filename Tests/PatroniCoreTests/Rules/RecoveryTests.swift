@@ -151,6 +151,12 @@ import Testing
             memory: { ($0.role, $0.stoppedSince) = (.replica, .start - .seconds(31)) }, fires: "recovery/not-ready",
             then: .settles(.waitingForLeaderToPromote("beta"))),
         Row(
+            "a synchronous standby whose comparison has failed gets no upstream", synchronousReplica,
+            memory: {
+                ($0.role, $0.divergence, $0.divergenceCheckedAt) = (.replica, .comparisonFailed("timeout"), .start)
+            },
+            fires: "recovery/start", then: .begins(.start(.standby(.nobody)))),
+        Row(
             "a diverged replica that is not rewound gets no upstream, whose commits it would confirm",
             synchronousReplica,
             memory: { ($0.role, $0.divergence) = (.replica, .diverged) }, fires: "recovery/start",

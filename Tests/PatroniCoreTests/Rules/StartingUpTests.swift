@@ -55,6 +55,17 @@ import Testing
             memory: { $0.recordJobStart(.start(.standby(.nobody)), at: .start) }, fires: "starting-up/another-leader",
             then: .begins(.follow(.member("alpha"), restart: true))),
         Row(
+            "a synchronous standby is compared first", standby.settings { $0.synchronousMode = .quorum },
+            memory: { $0.recordJobStart(.start(.standby(.nobody)), at: .start) }, fires: "starting-up/another-leader",
+            then: .begins(.checkDivergence(from: .member("alpha")))),
+        Row(
+            "a synchronous standby that has not diverged gets its upstream",
+            standby.settings { $0.synchronousMode = .quorum },
+            memory: {
+                $0.recordJobStart(.start(.standby(.nobody)), at: .start)
+                $0.divergence = .none
+            }, fires: "starting-up/another-leader", then: .begins(.follow(.member("alpha"), restart: true))),
+        Row(
             "one that asks the right member is left alone", standby,
             memory: { $0.recordJobStart(.start(.standby(.member("alpha"))), at: .start) },
             fires: "starting-up/follower",
