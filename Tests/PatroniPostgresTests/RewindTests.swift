@@ -129,6 +129,7 @@ import Testing
             let verdict = await old.rewind.checkDivergence(
                 try await position(of: old), isStopped: true, against: ServerAddress(new.endpoint), by: soon())
             #expect(verdict == .notDiverged)
+            #expect(await old.rewind.lacksWALForConsistency(by: soon()), "a second rewind would miss pages")
             try await old.startFollowing(new)
             try await old.catchUp(with: new)
             #expect(try await old.value("SELECT count(*) FROM filler") == "1000")

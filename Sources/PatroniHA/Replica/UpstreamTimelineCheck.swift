@@ -113,6 +113,15 @@ enum UpstreamTimelineCheck {
         return isUnverifiedPrimary && !situation.isStandbyCluster || isUnverifiedStandby(situation) ? .nobody : target
     }
 
+    /// Returns the upstream for a replica that an operator restarts. If it is withheld, the rules set it after a comparison.
+    static func upstreamAfterRestart(_ situation: Situation) -> FollowTarget {
+        let (divergence, running) = (situation.ruleState.divergence, situation.runningServer)
+        let mightHaveDiverged =
+            divergence.isConfirmed(on: running?.standby) || divergence != .none && running?.isStreaming == false
+        return situation.settings.isSynchronous && !situation.isStandbyCluster && mightHaveDiverged
+            ? .nobody : FollowerRules.desiredUpstream(situation)
+    }
+
     /// Whether a replica that does not accept connections might have diverged, and would confirm the leader's synchronous commits
     /// if it connected. A base backup that has replayed nothing cannot be compared, and might need its upstream to start.
     static func isUnverifiedStandby(_ situation: Situation) -> Bool {

@@ -118,7 +118,7 @@ final class PostgresLifecycle {
         if !asPrimary { await publisher.beginSyncStandbyOptOut() }
         defer { publisher.endSyncStandbyOptOut() }
         let role = asPrimary ? .primary : standbyRole
-        let upstream = asPrimary ? nil : cluster.upstream(for: situation.followTarget, settings)
+        let upstream = asPrimary ? nil : cluster.upstream(for: situation.upstreamAfterRestart, settings)
         let isLeader = asPrimary && lease.isValid
         if isLeader {
             try await stopLeaderForRestart()

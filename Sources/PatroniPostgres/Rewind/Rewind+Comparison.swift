@@ -50,12 +50,24 @@ extension Rewind {
         return await offPool { archived != nil && archived == read(wal.appending(name)) }
     }
 
-    /// Returns whether pg_rewind has finished and the server has not started since.
+    /// Returns whether the server has been rewound or restored, and has not reached a consistent state since.
     ///
     /// pg_rewind reads the source's insert LSN after it has copied the WAL files, and records that LSN as the minimum
     /// recovery point. That point can therefore be beyond the local WAL, and beyond the WAL that the source has flushed.
-    func isFreshlyRewound() async -> Bool {
+    func isAwaitingConsistency(by deadline: Moment) async -> Bool {
+        if (try? await controlDataReader.read(by: deadline))?.backupStart != nil { return true }
         let label = server.files.dataDirectory.appending("backup_label")
         return await offPool { (try? FileReading.text(label))?.contains("BACKUP METHOD: pg_rewind") ?? false }
+    }
+
+    /// Returns whether an inconsistent server lacks WAL that its pages might already reflect. Crash recovery would accept that,
+    /// and pg_rewind would then miss those pages.
+    func lacksWALForConsistency(by deadline: Moment) async -> Bool {
+        guard await isAwaitingConsistency(by: deadline), let control = try? await controlDataReader.read(by: deadline),
+            let needed = control.minimumRecoveryEnd, let checkpoint = control.checkpoint,
+            let timeline = control.timeline
+        else { return false }
+        let wal = server.files.walDirectory
+        return await offPool { UnreplayedWALScanner.findEnd(in: wal, from: checkpoint, on: timeline) } ?? .zero < needed
     }
 }

@@ -89,7 +89,7 @@ package struct Rewind: Sendable {
         }
         let own = local.timeline
         let ownHistory = await offPool { [wal = server.files.walDirectory] in HistoryFile.read(own, in: wal)?.history }
-        let isRewound = await isFreshlyRewound()
+        let isRewound = await isAwaitingConsistency(by: time.now + .seconds(5))
         let part = DivergenceCheck.lastCommonRange(
             local, leaderTimeline: identity.timeline, history: history, ownHistory: ownHistory, leaderEnd: identity.lsn)
         var bytes = WALComparison.unknown("the servers have no WAL in common")
@@ -246,6 +246,10 @@ package struct Rewind: Sendable {
         }
         if isFirstRun { await archivePendingWAL(by: deadline) }
         if let problem = await rewindSourceProblem(with: leader, by: queryDeadline) { return .postponed(problem) }
+        if isFirstRun, await lacksWALForConsistency(by: queryDeadline) {
+            return .failed(
+                "the server has not reached a consistent state, and lacks the WAL to reach one", isFinal: true)
+        }
         if await needsCrashRecovery(), let problem = await recoverInSingleUserMode(by: deadline) {
             if JobToken.current.isCancelled || Task.isCancelled { return .cancelled }
             return await configurationError().map { .postponed($0) } ?? .failed(problem, isFinal: true)
@@ -300,13 +304,15 @@ package struct Rewind: Sendable {
     }
 
     /// pg_rewind would run crash recovery itself, but fails on a crashed replica (HA-243). It also ignores changes after the
-    /// minimum recovery point, which a former primary has if it was stopped during its replay.
+    /// minimum recovery point, which a former primary has if it was stopped during its replay. It assumes that all WAL
+    /// before that point has been replayed, which is not the case before a consistent state.
     private func needsCrashRecovery() async -> Bool {
         guard let control = try? await controlDataReader.read(by: queryDeadline), control.state != .shutDown else {
             return false
         }
         let isFormerPrimary = await offPool { FormerPrimaryRecovery.isPending(in: server.files) }
         return control.state.isUnclean || control.newestTimeline != control.timeline || isFormerPrimary
+            || control.backupStart != nil
     }
 
     private func completeRewind() async -> RewindOutcome {
