@@ -50,24 +50,24 @@ extension Rewind {
         return await offPool { archived != nil && archived == read(wal.appending(name)) }
     }
 
-    /// Returns whether the server has been rewound or restored, and has not reached a consistent state since.
-    ///
-    /// pg_rewind reads the source's insert LSN after it has copied the WAL files, and records that LSN as the minimum
-    /// recovery point. That point can therefore be beyond the local WAL, and beyond the WAL that the source has flushed.
-    func isAwaitingConsistency(by deadline: Moment) async -> Bool {
-        if (try? await controlDataReader.read(by: deadline))?.backupStart != nil { return true }
-        let label = server.files.dataDirectory.appending("backup_label")
+    /// Returns whether pg_rewind has left a backup label. It is pending until the next start, which renames it.
+    func hasRewindLabel(isPending: Bool) async -> Bool {
+        let label = server.files.dataDirectory.appending(isPending ? "backup_label" : "backup_label.old")
         return await offPool { (try? FileReading.text(label))?.contains("BACKUP METHOD: pg_rewind") ?? false }
     }
 
-    /// Returns whether an inconsistent server lacks WAL that its pages might already reflect. Crash recovery would accept that,
-    /// and pg_rewind would then miss those pages.
+    /// Returns whether the local WAL ends before the minimum recovery point, so that pages might reflect WAL that is missing.
+    ///
+    /// pg_rewind reads the source's insert LSN after it has copied the WAL files, and records that LSN as the minimum
+    /// recovery point. That point can therefore be beyond the local WAL, and beyond the WAL that the source has flushed.
     func lacksWALForConsistency(by deadline: Moment) async -> Bool {
-        guard await isAwaitingConsistency(by: deadline), let control = try? await controlDataReader.read(by: deadline),
+        guard let control = try? await controlDataReader.read(by: deadline), !control.state.wasPrimary,
             let needed = control.minimumRecoveryEnd, let checkpoint = control.checkpoint,
             let timeline = control.timeline
         else { return false }
         let wal = server.files.walDirectory
-        return await offPool { UnreplayedWALScanner.findEnd(in: wal, from: checkpoint, on: timeline) } ?? .zero < needed
+        let last = await offPool { UnreplayedWALScanner.findLastRecord(in: wal, from: checkpoint, on: timeline) }
+        // The WAL of a later timeline says nothing about the end of the server's own.
+        return last.map { $0.timeline <= control.newestTimeline ?? timeline && $0.end < needed } ?? false
     }
 }

@@ -89,7 +89,8 @@ package struct Rewind: Sendable {
         }
         let own = local.timeline
         let ownHistory = await offPool { [wal = server.files.walDirectory] in HistoryFile.read(own, in: wal)?.history }
-        let isRewound = await isAwaitingConsistency(by: time.now + .seconds(5))
+        var isRewound = await hasRewindLabel(isPending: true)
+        if !isRewound, await hasRewindLabel(isPending: false) { isRewound = await lacksWALForConsistency(by: deadline) }
         let part = DivergenceCheck.lastCommonRange(
             local, leaderTimeline: identity.timeline, history: history, ownHistory: ownHistory, leaderEnd: identity.lsn)
         var bytes = WALComparison.unknown("the servers have no WAL in common")
@@ -246,6 +247,7 @@ package struct Rewind: Sendable {
         }
         if isFirstRun { await archivePendingWAL(by: deadline) }
         if let problem = await rewindSourceProblem(with: leader, by: queryDeadline) { return .postponed(problem) }
+        // Crash recovery would accept the missing WAL, and pg_rewind would then miss pages.
         if isFirstRun, await lacksWALForConsistency(by: queryDeadline) {
             return .failed(
                 "the server has not reached a consistent state, and lacks the WAL to reach one", isFinal: true)
@@ -310,9 +312,10 @@ package struct Rewind: Sendable {
         guard let control = try? await controlDataReader.read(by: queryDeadline), control.state != .shutDown else {
             return false
         }
+        // The end of an earlier backup in the WAL clears `backupStart` too soon.
+        if await hasRewindLabel(isPending: false) || control.backupStart != nil { return true }
         let isFormerPrimary = await offPool { FormerPrimaryRecovery.isPending(in: server.files) }
         return control.state.isUnclean || control.newestTimeline != control.timeline || isFormerPrimary
-            || control.backupStart != nil
     }
 
     private func completeRewind() async -> RewindOutcome {
