@@ -96,6 +96,10 @@ extension IntegrationTests {
                 }
                 try await cluster.write("INSERT INTO away VALUES ('before')")
                 old.agent?.send(SIGSTOP)
+                // The replicas receive WAL after the last heartbeat, unless the fencer has already suspended the server.
+                try await Task.sleep(for: .seconds(2))
+                let write = Task { try await old.sql("INSERT INTO away VALUES ('after')") }
+                defer { write.cancel() }
                 let new = try await cluster.waitForLeader(otherThan: old, within: .seconds(60))
                 #expect(await old.isPostmasterSuspended())
                 #expect(await new.logged("without waiting for the lock of the unreachable leader to expire"))

@@ -24,6 +24,7 @@ package struct LeaderFailureDetector: Sendable, Hashable {
     /// over in a sealed failover.
     private var lastHeartbeatTakeoverListVersion: KeyVersion?
     private var probeResult = PostgresProbeResult.notProbed
+    private var postgresRespondedAt = Moment(nanoseconds: 0)
     private var heartbeatSilenceTimeout = Heartbeat.noTakeoverPromiseDuration
     /// Whether the leader's fencer terminates PostgreSQL when the standbys stop answering heartbeats. If true, the old
     /// primary is down before a takeover, even if only its agent died.
@@ -68,6 +69,7 @@ package struct LeaderFailureDetector: Sendable, Hashable {
         else {
             return
         }
+        if isServerAlive { postgresRespondedAt = now }
         let awaitsFencer =
             isLeaderFencedOnHeartbeatLoss
             && now - silenceBeganAt < heartbeatSilenceTimeout + Heartbeat.noTakeoverPromiseDuration
@@ -86,8 +88,11 @@ package struct LeaderFailureDetector: Sendable, Hashable {
         }
     }
 
-    /// From this time on, a replication message proves that the leader's PostgreSQL has outlasted its heartbeats.
-    package var heartbeatOverdueAt: Moment { silenceBeganAt + Heartbeat.noTakeoverPromiseDuration / 2 }
+    private var heartbeatOverdueAt: Moment { silenceBeganAt + Heartbeat.noTakeoverPromiseDuration / 2 }
+
+    /// From this time on, a replication message proves that the leader's PostgreSQL has outlasted its heartbeats. A message counts
+    /// for only one probe, because the fencer can have suspended the server since.
+    package var postgresSilentSince: Moment { max(heartbeatOverdueAt, postgresRespondedAt) }
 
     /// Returns the deadline of a probe. A login can be slow, so it gets the rest of the silence.
     package func probeDeadline(at now: Moment) -> Moment {

@@ -86,7 +86,8 @@ final class LeaderMonitor {
             let archiveProbe = Task { [archiver, isArchiveResponsive] in
                 isArchiveResponsive == true ? true : await archiver.isArchiveResponsive(by: archiveDeadline)
             }
-            if await monitor.isServerRunning(onLeader: member, silentSince: detector.heartbeatOverdueAt, by: deadline) {
+            if await monitor.isServerRunning(onLeader: member, silentSince: detector.postgresSilentSince, by: deadline)
+            {
                 archiveProbe.cancel()
                 detector.recordProbe(isServerAlive: true, at: now)
             } else {

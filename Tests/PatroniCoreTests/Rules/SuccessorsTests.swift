@@ -209,6 +209,7 @@ extension Observation {
             from: "alpha", takeoverListVersion: Seal.against.takeoverListVersion, at: .start, .always)
         silence.recordProbe(isServerAlive: true, at: after(4500))
         #expect(silence.unreachableLeader(at: after(5000)) == nil && silence.nextPostgresProbeAt == after(5000))
+        #expect(silence.postgresSilentSince == after(4500), "earlier WAL is no sign of life for the next probe")
         var survivor = silence
         silence.recordProbe(isServerAlive: false, at: after(5100))
         #expect(silence.maySeal(on: .both, at: after(5100)))
