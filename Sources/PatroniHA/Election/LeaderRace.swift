@@ -259,7 +259,8 @@ enum LeaderRace {
             That is a leader that has returned from a reboot or from fencing. If the DCS has lost changes, or this replica \
             does not accept connections yet, it is any former primary. If every member in /sync was rebuilt, it is any \
             member. The former leader of a strict pair waits as long for its promoted successor. The standby of a strict pair \
-            waits for up to ttl for the last leader, if its agent has started without a leader.
+            waits for up to ttl for the last leader, if its agent has started without a leader. An asynchronous replica waits \
+            briefly for the WAL of a member whose promotion has failed.
             """
         ) { situation in
             let election = situation.election

@@ -114,8 +114,15 @@ enum UpstreamTimelineCheck {
     }
 
     /// Returns the upstream for a replica that an operator restarts. If it is withheld, the rules set it after a comparison.
-    static func upstreamAfterRestart(_ situation: Situation) -> FollowTarget {
+    /// Returns nil if the replica streams from a server that the agent does not know, and would lose that connection.
+    static func upstreamAfterRestart(_ situation: Situation) -> FollowTarget? {
         let (divergence, running) = (situation.ruleState.divergence, situation.runningServer)
+        if situation.leader == nil, running?.isStreaming == true {
+            return [
+                FollowerRules.desiredUpstream(situation), situation.ruleState.configuredUpstream ?? .nobody,
+                FollowerRules.upstreamWhileLeaderless(situation),
+            ].first { $0 != .nobody }
+        }
         let mightHaveDiverged =
             divergence.isConfirmed(on: running?.standby) || divergence != .none && running?.isStreaming == false
         return situation.settings.isSynchronous && !situation.isStandbyCluster && mightHaveDiverged

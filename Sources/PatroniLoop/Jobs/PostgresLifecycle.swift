@@ -115,10 +115,13 @@ final class PostgresLifecycle {
                 try await divergence.requireFormerPrimaryHasNotDiverged()
             }
         }
+        guard let target = situation.upstreamAfterRestart else {
+            throw JobFailure("a restart would end the replication, because the cluster has no leader")
+        }
         if !asPrimary { await publisher.beginSyncStandbyOptOut() }
         defer { publisher.endSyncStandbyOptOut() }
         let role = asPrimary ? .primary : standbyRole
-        let upstream = asPrimary ? nil : cluster.upstream(for: situation.upstreamAfterRestart, settings)
+        let upstream = asPrimary ? nil : cluster.upstream(for: target, settings)
         let isLeader = asPrimary && lease.isValid
         if isLeader {
             try await stopLeaderForRestart()

@@ -66,8 +66,14 @@ extension Rewind {
             let timeline = control.timeline
         else { return false }
         let wal = server.files.walDirectory
-        let last = await offPool { UnreplayedWALScanner.findLastRecord(in: wal, from: checkpoint, on: timeline) }
+        let own = control.newestTimeline ?? timeline
+        let last = await offPool { () -> LastWALRecord? in
+            // The newest history file can belong to a sibling timeline, so the scan begins on the server's own.
+            let start = own == timeline ? nil : HistoryFile.read(own, in: wal)?.history.rows.last?.switchpoint
+            return start.flatMap { UnreplayedWALScanner.findLastRecord(in: wal, from: $0, on: own) }
+                ?? UnreplayedWALScanner.findLastRecord(in: wal, from: checkpoint, on: timeline)
+        }
         // The WAL of a later timeline says nothing about the end of the server's own.
-        return last.map { $0.timeline <= control.newestTimeline ?? timeline && $0.end < needed } ?? false
+        return last.map { $0.timeline <= own && $0.end < needed } ?? false
     }
 }

@@ -45,6 +45,14 @@ import Testing
             world: { $0.peers = [.standby("gamma", at: 101)] },
             fires: "leader-race/peer-is-ahead", then: .settles(.peerIsAhead("gamma"))),
         Row(
+            "a member whose promotion has failed has more WAL", beta,
+            world: { $0.peers = [.standby("gamma", at: 101).with { $0.hasFailedPromotion = true }] },
+            fires: "leader-race/former-leader-is-recovering", then: .settles(.peerIsAhead("gamma"))),
+        Row(
+            "its WAL has not arrived in time", beta, memory: { $0.yieldingSince = .start - .seconds(11) },
+            world: { $0.peers = [.standby("gamma", at: 101).with { $0.hasFailedPromotion = true }] },
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
+        Row(
             "a primary whose agent is dead goes on writing: that keeps nobody from leading for longer than a loop",
             beta,
             memory: { $0.yieldingSince = .start - .seconds(11) },
