@@ -163,7 +163,7 @@ package struct Election: Sendable {
     /// candidate could not commit before a missing member has returned and has been rewound.
     func pendingRecovery(before candidate: Candidate) -> Reason? {
         guard waitsForRecovery, !isRequested(candidate) else { return nil }
-        // The candidate still streams from a member whose promotion has just failed.
+        // The candidate can stream the rest from a member whose promotion has just failed.
         if waitsForPreferences, !isProvenBySyncKey,
             let ahead = replicas.first(where: {
                 $0.obstacle == .backingOffAfterFailedPromotion && hasMoreWAL($0, than: candidate)

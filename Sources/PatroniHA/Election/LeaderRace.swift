@@ -259,12 +259,21 @@ enum LeaderRace {
             That is a leader that has returned from a reboot or from fencing. If the DCS has lost changes, or this replica \
             does not accept connections yet, it is any former primary. If every member in /sync was rebuilt, it is any \
             member. The former leader of a strict pair waits as long for its promoted successor. The standby of a strict pair \
-            waits for up to ttl for the last leader, if its agent has started without a leader. An asynchronous replica waits \
-            briefly for the WAL of a member whose promotion has failed.
+            waits for up to ttl for the last leader, if its agent has started without a leader. An asynchronous replica briefly \
+            streams the missing WAL from a member whose promotion has failed.
             """
         ) { situation in
             let election = situation.election
-            return election.pendingRecovery(before: election.own).map { .endCycle($0, again: .milliseconds(500)) }
+            guard let reason = election.pendingRecovery(before: election.own) else { return nil }
+            // That member might have held the lock too briefly for this one to follow it.
+            if case .peerIsAhead(let name) = reason, !situation.settings.isSynchronous, !situation.isPaused,
+                !situation.observation.tags.isArchiveOnly, election[name]?.timeline == election.own.timeline,
+                situation.ruleState.configuredUpstream != .member(name)
+            {
+                return .act(
+                    .startJob(.follow(.member(name), restart: false)), because: .changingUpstream(.member(name)))
+            }
+            return .endCycle(reason, again: .milliseconds(500))
         },
         ElectionSteps.rivalWithMoreWAL(in: \.election),
         Rule(

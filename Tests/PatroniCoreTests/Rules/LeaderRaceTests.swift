@@ -47,6 +47,10 @@ import Testing
         Row(
             "a member whose promotion has failed has more WAL", beta,
             world: { $0.peers = [.standby("gamma", at: 101).with { $0.hasFailedPromotion = true }] },
+            fires: "leader-race/former-leader-is-recovering", then: .begins(.follow(.member("gamma"), restart: false))),
+        Row(
+            "its WAL is on the way", beta, memory: { $0.configuredUpstream = .member("gamma") },
+            world: { $0.peers = [.standby("gamma", at: 101).with { $0.hasFailedPromotion = true }] },
             fires: "leader-race/former-leader-is-recovering", then: .settles(.peerIsAhead("gamma"))),
         Row(
             "its WAL has not arrived in time", beta, memory: { $0.yieldingSince = .start - .seconds(11) },
