@@ -18,9 +18,10 @@ struct OfflineWALArchiver: Sendable {
     /// The slowest accepted transfer rate in bytes per second. The timeout is extended in proportion to the file size.
     private static let minimumBytesPerSecond = 4 << 20
     /// The shell has the role of PostgreSQL's archiver. It records the success itself, because a command that outlives a
-    /// crashed agent would otherwise be repeated, and many commands refuse to archive a file twice.
+    /// crashed agent would otherwise be repeated, and many commands refuse to archive a file twice. As a child process, `mv`
+    /// would look like a command that has not begun its copy, and could be interrupted.
     private static let script = """
-        cd "$1" && (line=$2; set --; eval "$line") && { [ ! -e "$3.ready" ] || mv "$3.ready" "$3.done"; }
+        cd "$1" && (line=$2; set --; eval "$line") && { [ ! -e "$3.ready" ] || exec mv "$3.ready" "$3.done"; }
         """
 
     /// Archives the pending files if that is possible without a running server, and otherwise logs a warning.
