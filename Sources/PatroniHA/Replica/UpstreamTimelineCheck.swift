@@ -107,10 +107,13 @@ enum UpstreamTimelineCheck {
 
     /// Returns the upstream for a server that is about to start. A former primary starts without an upstream until
     /// divergence is ruled out. This is possible because a former primary can reach a consistent state from its own
-    /// WAL.
+    /// WAL. With synchronous replication, so does a replica that could confirm commits that it lacks.
     static func upstreamAtStartup(desired target: FollowTarget, _ situation: Situation) -> FollowTarget {
-        let isUnverifiedPrimary = situation.ruleState.ownTimeline != nil && situation.ruleState.divergence != .none
-        return isUnverifiedPrimary && !situation.isStandbyCluster || isUnverifiedStandby(situation) ? .nobody : target
+        if situation.isStandbyCluster { return target }
+        let divergence = situation.ruleState.divergence
+        let isUnverifiedPrimary = situation.ruleState.ownTimeline != nil && divergence != .none
+        let isDivergedStandby = situation.settings.isSynchronous && divergence.isConfirmed(on: nil)
+        return isUnverifiedPrimary || isDivergedStandby || isUnverifiedStandby(situation) ? .nobody : target
     }
 
     /// Returns the upstream for a replica that an operator restarts. If it is withheld, the rules set it after a comparison.

@@ -157,6 +157,11 @@ import Testing
             },
             fires: "recovery/start", then: .begins(.start(.standby(.nobody)))),
         Row(
+            "a diverged replica does not follow the last leader, whose PostgreSQL might still be running",
+            synchronousReplica.with { $0.lastClusterWithLeader = Situation($0, RuleState()).cluster }.unlocked,
+            memory: { ($0.role, $0.divergence) = (.replica, .diverged) }, fires: "recovery/start-as-secondary",
+            then: .begins(.start(.standby(.nobody)))),
+        Row(
             "a diverged replica that is not rewound gets no upstream, whose commits it would confirm",
             synchronousReplica,
             memory: { ($0.role, $0.divergence) = (.replica, .diverged) }, fires: "recovery/start",
