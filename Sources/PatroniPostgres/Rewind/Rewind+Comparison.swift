@@ -56,6 +56,12 @@ extension Rewind {
         return await offPool { (try? FileReading.text(label))?.contains("BACKUP METHOD: pg_rewind") ?? false }
     }
 
+    /// Returns whether pg_rewind might have left the minimum recovery point beyond the end of the local WAL.
+    func isRewoundBeyondLocalWAL(by deadline: Moment) async -> Bool {
+        if await hasRewindLabel(isPending: true) { return true }
+        return await hasRewindLabel(isPending: false) ? await lacksWALForConsistency(by: deadline) : false
+    }
+
     /// Returns whether the local WAL ends before the minimum recovery point, so that pages might reflect WAL that is missing.
     ///
     /// pg_rewind reads the source's insert LSN after it has copied the WAL files, and records that LSN as the minimum

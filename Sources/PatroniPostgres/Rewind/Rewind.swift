@@ -89,8 +89,7 @@ package struct Rewind: Sendable {
         }
         let own = local.timeline
         let ownHistory = await offPool { [wal = server.files.walDirectory] in HistoryFile.read(own, in: wal)?.history }
-        var isRewound = await hasRewindLabel(isPending: true)
-        if !isRewound, await hasRewindLabel(isPending: false) { isRewound = await lacksWALForConsistency(by: deadline) }
+        let isRewound = await isRewoundBeyondLocalWAL(by: deadline)
         let part = DivergenceCheck.lastCommonRange(
             local, leaderTimeline: identity.timeline, history: history, ownHistory: ownHistory, leaderEnd: identity.lsn)
         var bytes = WALComparison.unknown("the servers have no WAL in common")
@@ -98,9 +97,8 @@ package struct Rewind: Sendable {
             bytes = await compareWAL(
                 of: isRewound ? part.firstRecord : part, ours: (ownHistory?.rows.map(\.timeline) ?? []) + [own],
                 theirs: (history?.rows.map(\.timeline) ?? []) + [identity.timeline], leader, by: deadline)
-            if case .unknown = bytes, local.isOfPrimary, own == identity.timeline, await isContinuedInArchive(part) {
-                bytes = .equal
-            }
+            let needsProof = local.isOfPrimary && own == identity.timeline && own > Timeline(1)
+            if case .unknown = bytes, needsProof, await isContinuedInArchive(part) { bytes = .equal }
         }
         var verdict = DivergenceCheck.evaluate(
             local, leaderTimeline: identity.timeline, leaderHistory: history, ownHistory: ownHistory,
