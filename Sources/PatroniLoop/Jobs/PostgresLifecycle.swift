@@ -116,7 +116,9 @@ final class PostgresLifecycle {
             }
         }
         guard let target = situation.upstreamAfterRestart else {
-            throw JobFailure("a restart would end the replication, because the cluster has no leader")
+            throw JobFailure(
+                "this replica could not reconnect after a restart, because the cluster has no leader; retry when it has one"
+            )
         }
         if !asPrimary { await publisher.beginSyncStandbyOptOut() }
         defer { publisher.endSyncStandbyOptOut() }
