@@ -258,12 +258,12 @@ package struct DivergedWALPreserver: Sendable {
         }
     }
 
-    /// Returns the reason why another `size` bytes cannot be stored. 5% of the volume is left free for PostgreSQL.
+    /// Returns the reason why another `size` bytes cannot be stored. At least half of the free space is left for PostgreSQL.
     private static func spaceProblem(for size: Int, in place: FilePath, limit: Int) -> String? {
         if size == 0 { return nil }
         if size > limit { return "its size (\(size) bytes) exceeds postgresql.lost_wal.size (\(limit) bytes)" }
         guard let space = try? FileSystemSpace.at(place) else { return nil }
-        return space.availableBytes < UInt64(size) + space.totalBytes / 20
+        return space.availableBytes < UInt64(size) * 2
             ? "not enough disk space in \"\(place)\"" : nil
     }
 }
