@@ -16,8 +16,8 @@ import PatroniSupport
 /// 3. A member that `failsafe` does not list never takes over, because it checks that key first.
 ///
 /// 4. There is no gap between the lease and the promises. A member refuses consent if it has requested the lock or is
-///    being promoted. Responses count only if they arrive before the lease expires, because afterwards a member could
-///    have taken over and stepped down unnoticed.
+///    being promoted. Once the lease has expired, a member could have taken over and stepped down unnoticed. Responses
+///    then count only if the primary is suspended, and every member afterwards reports no newer timeline.
 ///
 /// 5. A restarted agent might have forgotten a promise. For its first `ttl`, it joins the leader race only if all other
 ///    listed members report that they are not primaries.
@@ -54,12 +54,13 @@ enum FailsafeRules {
                 "ask",
                 """
                 If the DCS is unreachable, the leader sends a failsafe request to all other members. It does so well \
-                before the leader lock expires, to leave time for a retry (HA-213).
+                before the leader lock expires, to leave time for a retry (HA-213). A primary that was suspended during a \
+                pause of its host resumes if all members accept, and none has been promoted.
                 """
             ) { situation in
                 guard situation.facts.failsafeResponses == nil,
                     let circle = situation.observation.failsafe.peersThatMustConsent,
-                    situation.remainingLease > situation.shutdownMarginBeforeLeaseExpiry
+                    situation.remainingLease > .zero || situation.isSuspendedRecently
                 else { return nil }
                 return .fetch(.failsafeConsent(circle, by: situation.observation.now + responseTimeout(situation)))
             },
@@ -97,10 +98,10 @@ enum FailsafeRules {
 
     /// The timeout for the other members' responses to a failsafe request. The timeout is half of the remaining lease,
     /// which leaves time to read the DCS again and retry. For slow networks, the minimum is two seconds, capped at the
-    /// remaining lease.
+    /// remaining lease. An agent that was paused until the shutdown is due makes one brief attempt.
     private static func responseTimeout(_ situation: Situation) -> Duration {
         let left = situation.remainingLease - situation.shutdownMarginBeforeLeaseExpiry
-        return max(left / 2, min(.seconds(2), left))
+        return situation.isSuspendedRecently ? .seconds(2) : max(left / 2, min(.seconds(2), left), .milliseconds(300))
     }
 }
 
@@ -132,8 +133,10 @@ package struct FailsafeReply: Sendable, Hashable, Codable {
 /// The responses to one round of failsafe requests.
 package struct FailsafeResponses: Sendable, Hashable, Codable {
     package var replies: [FailsafeReply]
+    /// Whether all members have shown, after their consent, that none was promoted since the primary's suspension.
+    package var excludesInterveningPrimary: Bool?
 
-    private enum CodingKeys: String, CodingKey { case replies }
+    private enum CodingKeys: String, CodingKey { case replies, excludesInterveningPrimary }
 
     package init(_ replies: [FailsafeReply]) { self.replies = replies }
 
@@ -162,8 +165,8 @@ package struct FailsafeResponses: Sendable, Hashable, Codable {
         return found
     }
 
-    /// Returns the lease after these failsafe responses. The lease is extended only if it is still valid and all
-    /// members consent. It is never shortened.
+    /// Returns the lease after these failsafe responses. The lease is extended only if all members consent, and
+    /// it is still valid or ``excludesInterveningPrimary`` holds. It is never shortened.
     ///
     /// The members' promises last `ttl`, but the extension covers only one more DCS read and one more round of
     /// requests, including retries. The primary therefore reacts to the loss of a member within that shorter time
@@ -171,7 +174,9 @@ package struct FailsafeResponses: Sendable, Hashable, Codable {
     package func extendedLease(
         _ lease: Lease, sentAt sent: Moment, receivedAt now: Moment, _ settings: ClusterSettings
     ) -> Lease {
-        guard haveAllAccepted, case .held(let until) = lease, now < until else { return lease }
+        guard haveAllAccepted, case .held(let until) = lease, now < until || excludesInterveningPrimary == true else {
+            return lease
+        }
         let promised = replies.compactMap { if case .accepted(_, for: let time?) = $0.response { time } else { nil } }
         let enough = settings.loopWait + settings.retryTimeout * 2 + settings.shutdownMarginBeforeLeaseExpiry
         return .held(until: max(until, sent + min(enough, settings.ttl, promised.min() ?? settings.ttl)))

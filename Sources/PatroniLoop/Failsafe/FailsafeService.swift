@@ -59,12 +59,29 @@ final class FailsafeService {
         let request = FailsafeRequest(
             name: me, connectionURL: own.connectionURL, apiURL: own.apiURL,
             slots: publisher.slotPositions(ownLSN: postgres.primaryLSN), leaseID: lease.id)
-        let responses = FailsafeResponses(await peers.requestFailsafeConsent(request, to: members, by: deadline))
+        var responses = FailsafeResponses(await peers.requestFailsafeConsent(request, to: members, by: deadline))
+        if responses.haveAllAccepted, !lease.isValid, observations.situation.observation.postgresSuspendedSince != nil {
+            responses.excludesInterveningPrimary = await areReplicasOfThisPrimary(members)
+        }
         for reply in responses.replies { logReply(reply, from: members[reply.name] ?? "") }
         let claim = leaseKeeper.extend(with: responses, to: attempt)
         failsafe.recordCheck(responses)
         board.publishSnapshot()
         return .failsafeResponses(responses, claim)
+    }
+
+    private func areReplicasOfThisPrimary(_ addresses: [MemberName: String], isolation: isolated any Actor = #isolation)
+        async -> Bool
+    {
+        guard let own = postgres.lastStatusAsPrimary?.running?.timeline else { return false }
+        let members = addresses.sorted { $0.key < $1.key }.map { name, url in
+            var member = Member(name: name)
+            member.apiURL = url
+            return member
+        }
+        return await peers.status(of: members, by: now + Situation.peerQueryTimeout).allSatisfy {
+            !$0.mightBePrimary && $0.response?.timeline.map { $0 <= own } == true
+        }
     }
 
     /// Handles a primary's request to continue without the DCS. By accepting, this member promises not to request the
