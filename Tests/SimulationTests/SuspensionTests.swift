@@ -142,6 +142,30 @@ import Testing
         }
     }
 
+    @Test(arguments: sealedFailoverModes)
+    func `a primary continues if no member reaches any other`(mode: JSONObject) async {
+        let lines = await events(of: 0, in: plan(mode, (0..<3).map { (.peerPartition($0), 60, 20) }))
+        expect(lines, has: ["the leader with the lock"], lacks: Self.ended)
+    }
+
+    @Test(arguments: modes, [20, 22, 24, 35, 100])
+    func `a primary in failsafe mode continues after all hosts have paused`(mode: JSONObject, seconds: Int) async {
+        var plan = plan(
+            mode, [(.dcsOutage(isForgiving: true), 60, 200)] + (0..<3).map { (.nodeFreeze($0), 100, seconds) })
+        plan.dynamicConfiguration.apply(patch: ["failsafe_mode": true])
+        expect(await events(of: 0, in: plan), has: ["failsafe/accepted"], lacks: Self.ended)
+    }
+
+    /// Beta is promoted during the suspension, and has stepped down again when alpha's agent returns.
+    @Test func `failsafe mode does not resume a primary that has been replaced`() async {
+        let faults: [(Fault, at: Int, lasts: Int)] = [
+            (.agentFreeze(0), 60, 50), (.dcsOutage(isForgiving: true), 95, 100), (.agentCrash(1), 96, 1),
+            (.serverCrash(1), 96, 1),
+        ]
+        let lines = await events(of: 0, in: plan(["failsafe_mode": true], members: 2, faults))
+        expect(lines, has: ["the fencer suspends"], lacks: ["PostgreSQL goes on"])
+    }
+
     /// Beta is promoted at about 61 s and replays for a minute. Its agent dies at 70 s.
     private func orphanedPromotion(hasFencer: Bool, agentReturnsAfter delay: Int) -> SimulationPlan {
         var plan = plan(

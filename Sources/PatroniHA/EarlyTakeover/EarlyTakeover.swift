@@ -43,6 +43,7 @@ struct EarlyTakeover: Sendable {
     /// A replica follows the new timeline only after it has replayed the old one. If it is ahead, it needs a rewind.
     private func canConfirmCommits(_ standby: Candidate, of successor: Candidate) -> Bool {
         standby.name != successor.name && standby.isReplica && standby.canBeSynchronous
+            && !standby.wasDisconnected && [nil, successor.name].contains(standby.replicatesFrom)
             && CrossSitePolicy(settings.crossSiteMode, primarySite: successor.site).allows(standby.site)
             && standby.timeline == successor.timeline && standby.hasReplayedItsWAL && standby.lsn <= successor.lsn
             && standby.lsn.lag(behind: successor.lsn) <= max(settings.maximumLagOnFailover, Self.negligibleBacklog)

@@ -33,6 +33,9 @@ struct Candidate: Sendable, Hashable {
     /// Whether the member's tags and its watchdog allow a promotion.
     var isPromotable: Bool
     var canBeSynchronous: Bool
+    var replicatesFrom: MemberName?
+    /// Whether the member had stopped streaming before the leader became unreachable.
+    var wasDisconnected: Bool
     /// Whether the member held the leader lock last.
     var isFormerLeader = false
     /// Whether the former leader was rebooted or fenced, has returned in time, and has not been replaced. Its promotion is
@@ -79,6 +82,8 @@ struct Candidate: Sendable, Hashable {
         let hasWatchdogFailed = response?.hasWatchdogFailed == true && !settings.isPaused
         isReturningLeader = response?.isRecoveringAsLeader == true && !isUnconfirmedClone && !hasWatchdogFailed
         canBeSynchronous = tags.canBeSynchronous && !tags.isArchiveOnly
+        replicatesFrom = tags.replicateFrom
+        wasDisconnected = member?.sealedFailoverStatus?.wasDisconnected == true
         isPromotable = (tags.isEligibleForPromotion || isReturningLeader) && !hasWatchdogFailed
         // The member key outlasts an agent that is stalled by its recovery.
         isStarting = server.position == nil && (isReturningLeader || (response?.state ?? member?.state) == .starting)

@@ -27,7 +27,7 @@ enum IsolatedLeaderRules {
                 """
                 The agent demotes a primary that no member can reach, and releases the leader lock, if a successor is ready \
                 among the members that report the primary as unreachable. With asynchronous replication, all other members \
-                must report that.
+                must report that. If there are several replicas, the successor must reach another one.
                 """
             ) { situation in
                 guard isIsolated(situation), let cluster = situation.cluster,
@@ -43,7 +43,9 @@ enum IsolatedLeaderRules {
                     from: isMissedByAll ? .stoppedServing : .unknown,
                     to: reporting.filter { isSynchronous || $0.timeline == situation.timeline }
                         .map(PeerStatus.init(publishedBy:)), situation.clusterWithOwnLSN, situation.settings)
-                guard takeover.successor != nil else { return nil }
+                guard let successor = takeover.successor.flatMap({ cluster.member($0.name) }),
+                    successor.sealedFailoverStatus?.reachesOtherReplica == true || cluster.members.count == 2
+                else { return nil }
                 return .act(
                     .startJob(.demote(.immediate)), because: .demotingBecauseUnreachable(by: reporting.map(\.name)))
             },

@@ -22,7 +22,8 @@ struct StatusLayer {
 
     init(ports: AgentPorts, state: StateLayer) {
         leaderMonitor = LeaderMonitor(
-            config: state.config, cluster: state.cluster, wakeUp: state.wakeUp, monitor: ports.server.monitor,
+            config: state.config, cluster: state.cluster, postgres: state.postgres, peers: ports.peers,
+            wakeUp: state.wakeUp, monitor: ports.server.monitor,
             archiver: ports.server.archiver, time: ports.time, log: ports.logger)
         sealKeeper = SealKeeper(
             config: state.config, cluster: state.cluster, postgres: state.postgres, leaderMonitor: leaderMonitor,

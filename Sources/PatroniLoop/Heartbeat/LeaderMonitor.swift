@@ -17,9 +17,14 @@ final class LeaderMonitor {
     private(set) var leaderLSN: LSN?
     /// Whether the archive has responded in time since the last heartbeat, or nil if it has not been probed.
     private var isArchiveResponsive: Bool?
+    private var wasStreamingAtHeartbeat = false
+    /// Whether another replica has responded to the last probe since the last heartbeat.
+    private var reachesOtherReplica = false
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
+    private let peers: any PeerClient
     private let wakeUp: WakeUpSignal
     private let monitor: any ServerMonitoring
     private let archiver: any WALArchiving
@@ -27,11 +32,14 @@ final class LeaderMonitor {
     private let log: Logger
 
     init(
-        config: ActiveConfiguration, cluster: ClusterCache, wakeUp: WakeUpSignal, monitor: any ServerMonitoring,
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, peers: any PeerClient,
+        wakeUp: WakeUpSignal, monitor: any ServerMonitoring,
         archiver: any WALArchiving, time: any TimeSource, log: Logger
     ) {
         self.config = config
         self.cluster = cluster
+        self.postgres = postgres
+        self.peers = peers
         self.wakeUp = wakeUp
         self.monitor = monitor
         self.archiver = archiver
@@ -49,6 +57,15 @@ final class LeaderMonitor {
     /// Whether the leader has been unresponsive for so long that the other standbys must have detected it too.
     var isLeaderUnresponsiveForAllStandbys: Bool { detector.haveAllStandbysHadTimeToDetectFailure(at: now) }
 
+    /// What this member publishes about the leader, apart from its seal.
+    var status: SealedFailoverStatus {
+        var status = SealedFailoverStatus(unreachableLeader: unresponsiveLeader)
+        guard status.unreachableLeader != nil else { return status }
+        status.wasDisconnected = wasStreamingAtHeartbeat ? nil : true
+        status.reachesOtherReplica = reachesOtherReplica ? true : nil
+        return status
+    }
+
     /// Returns whether this standby's promises to the leader allow it to seal (stop receiving WAL) for the takeover
     /// list `list`.
     func allowsSeal(on list: TakeoverList) -> Bool { detector.maySeal(on: list, at: now) }
@@ -58,7 +75,8 @@ final class LeaderMonitor {
         detector.recordHeartbeat(
             from: heartbeat.leader, takeoverListVersion: heartbeat.takeoverListVersion,
             remainingPromise: heartbeat.remainingPromise, at: now, settings)
-        isArchiveResponsive = nil
+        (isArchiveResponsive, reachesOtherReplica) = (nil, false)
+        wasStreamingAtHeartbeat = postgres.status.running?.isStreaming == true
         wakeLoopIfResponsivenessChanged()
     }
 
@@ -80,6 +98,7 @@ final class LeaderMonitor {
             !isProbingLeaderPostgres
         else { return }
         isProbingLeaderPostgres = true
+        probeReplicas(of: lastHeartbeatSender)
         Task {
             _ = isolation
             let (deadline, archiveDeadline) = (detector.probeDeadline(at: now), now + settings.archiveProbeTimeout)
@@ -95,6 +114,15 @@ final class LeaderMonitor {
             }
             isProbingLeaderPostgres = false
             wakeLoopIfResponsivenessChanged()
+        }
+    }
+
+    /// A failure of the whole network between the members looks like an isolated leader, but a failover cannot help.
+    private func probeReplicas(of leader: MemberName, isolation: isolated any Actor = #isolation) {
+        let others = (cluster.lastKnown?.members ?? []).filter { ![leader, config.memberName].contains($0.name) }
+        Task { [peers, deadline = now + Heartbeat.period] in
+            _ = isolation
+            reachesOtherReplica = await peers.status(of: others, by: deadline).contains { $0.response != nil }
         }
     }
 

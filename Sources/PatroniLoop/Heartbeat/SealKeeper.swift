@@ -74,8 +74,9 @@ final class SealKeeper {
             postgres.status.running?.version ?? 130_000 >= 130_000
         else { return nil }
         let seal = current.flatMap { isSealed && cluster.current.map($0.applies) == true ? $0 : nil }
-        return SealedFailoverStatus(
-            unreachableLeader: leaderMonitor.unresponsiveLeader, sealedTakeoverListVersion: seal?.takeoverListVersion)
+        var status = leaderMonitor.status
+        status.sealedTakeoverListVersion = seal?.takeoverListVersion
+        return status
     }
 
     /// Loads the seal that a previous agent process saved. A seal remains in force across agent restarts.

@@ -65,7 +65,10 @@ extension Observation {
                 cluster.change(name) { $0.sealedFailoverStatus = SealedFailoverStatus() }
             }
             for name in ["beta", "gamma"] as [MemberName] {
-                cluster.change(name) { $0.sealedFailoverStatus?.unreachableLeader = "alpha" }
+                cluster.change(name) {
+                    $0.sealedFailoverStatus?.unreachableLeader = "alpha"
+                    $0.sealedFailoverStatus?.reachesOtherReplica = true
+                }
             }
         }.sealing { $0.isReachableByAnyMember = false }
     }
@@ -218,6 +221,14 @@ extension Seal {
         Row(
             "in strict mode, gamma reads only the archive",
             .strictWithUnlistedReplica { $0.tags.values["nostream"] = true },
+            fires: "sealed-failover/take-over", then: .settles(.couldNotCommitAfterTakeover)),
+        Row(
+            "in strict mode, gamma had stopped streaming",
+            .strictWithUnlistedReplica { $0.sealedFailoverStatus?.wasDisconnected = true },
+            fires: "sealed-failover/take-over", then: .settles(.couldNotCommitAfterTakeover)),
+        Row(
+            "in strict mode, gamma cascades from another replica",
+            .strictWithUnlistedReplica { $0.tags.values["replicatefrom"] = "delta" },
             fires: "sealed-failover/take-over", then: .settles(.couldNotCommitAfterTakeover)),
         Row(
             "in strict mode, gamma can follow beta", .strictWithUnlistedReplica { _ in },

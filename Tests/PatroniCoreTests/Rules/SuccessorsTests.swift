@@ -50,7 +50,9 @@ extension Observation {
 
     /// alpha, the leader, which no member answers.
     fileprivate static var unheard: Observation {
-        primary.missingAlpha.with { $0.sealedFailover.isReachableByAnyMember = false }
+        primary.missingAlpha.with { $0.sealedFailover.isReachableByAnyMember = false }.cluster {
+            $0.change("beta") { $0.sealedFailoverStatus?.reachesOtherReplica = true }
+        }
     }
 }
 
