@@ -23,14 +23,15 @@ filters = $(addprefix --filter ,$(1))
 skips = $(addprefix --skip ,$(1))
 
 # The tests of patronictl do not share a process with the simulator's, which keep all threads busy and can make the embedded store
-# time out. The contract tests of the leader lock mostly wait for timeouts.
+# time out. The contract tests of the leader lock and the tests of a former primary mostly wait for timeouts.
 DCS_ROW = ^PatroniDCSTests ^TidyTests
 POSTGRES_ROW = ^PatroniPostgresTests ^PatroniControlTests
 SIMULATION_ROW = ^SimulationTests ^PatroniAgentTests ^PatroniProvisioningTests
 REGULAR_ROWS = '$(call filters,$(SCENARIOS_1))' '$(call filters,$(SCENARIOS_2))' '$(call filters,$(SCENARIOS_3))' \
     '--filter StoreContractLeaderTests' \
     '$(call filters,$(DCS_ROW)) $(call skips,StoreContractLeaderTests $(EXTENDED_DCS))' \
-    '$(call filters,$(POSTGRES_ROW)) $(call skips,$(EXTENDED_POSTGRES))' \
+    '$(call filters,$(POSTGRES_ROW)) $(call skips,PostgresTests.FormerPrimaryTests $(EXTENDED_POSTGRES))' \
+    '--filter PostgresTests.FormerPrimaryTests' \
     '$(call filters,$(SIMULATION_ROW)) $(SKIPPED)' \
     '$(call skips,^IntegrationTests $(DCS_ROW) $(POSTGRES_ROW) $(SIMULATION_ROW) $(EXTENDED_CORE))'
 

@@ -299,6 +299,7 @@ actor ModelServer: AllServerCapabilities {
         if case .remote = upstream { return followsRemote ? .upToDate : .needsReload }
         return upstream.member?.name == self.upstream && !followsRemote ? .upToDate : .needsReload
     }
+    func configuredUpstream() async -> Upstream { Upstream(member: upstream.map(Member.init(name:))) }
     func follow(_ upstream: Upstream, restart: Bool) async throws(JobFailure) {
         self.upstream = upstream.member?.name
         if case .remote = upstream { followsRemote = true } else { followsRemote = false }

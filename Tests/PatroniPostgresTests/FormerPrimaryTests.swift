@@ -22,8 +22,14 @@ import Testing
 
     private func startAsReplica(_ database: LocalDatabase, following upstream: Upstream = .nobody) async throws {
         try await database.server.postmaster.start(.standby(upstream), timeout: .seconds(100))
-        try await eventually("the end of the replay") {
-            await database.server.monitor.observe(leaderTimeline: nil, by: soon()).status.running != nil
+        try await eventually("the end of the replay", within: .seconds(100)) {
+            if await database.server.monitor.observe(leaderTimeline: nil, by: soon()).status.running != nil {
+                return true
+            }
+            if await database.server.replication.compareRecoverySettings(with: .nobody, by: soon()) == .endsIsolation {
+                try await database.server.replication.follow(upstream, restart: true)
+            }
+            return false
         }
     }
 
@@ -106,6 +112,32 @@ import Testing
             try await startAsReplica(database)
             try await database.server.replication.follow(.member(member(leader)), restart: false)
             try await crashed.catchUp(with: leader)
+        }
+    }
+
+    @Test func `a member records its replay after a crash recovery that has triggered a restartpoint`() async throws {
+        let leader = try TestMember("leader")
+        let crashed = try TestMember("crashed") { $0.parameters["max_wal_size"] = "32MB" }
+        try await withMembers(crashed, leader) {
+            try await crashed.bootstrap()
+            try await leader.clone(from: crashed)
+            try await leader.startFollowing(crashed)
+            kill(try #require(await crashed.postmaster().children().first(where: \.isCheckpointer)).pid, SIGSTOP)
+            try await crashed.value("CREATE TABLE t AS SELECT repeat('x', 900) FROM generate_series(1, 60000)")
+            try await leader.catchUp(with: crashed)
+            try await crashed.crash()
+            try await leader.promote()
+            try await leader.value("SELECT pg_create_physical_replication_slot('crashed')")
+            let database = try await crashed.database()
+            try #require(await database.server.rewinder.divergence(from: member(leader)) == Divergence.none)
+            try await startAsReplica(database, following: .member(member(leader)))
+            try await crashed.catchUp(with: leader)
+            try await crashed.value("CHECKPOINT")
+            let before = try #require(await leader.value("SELECT pg_current_wal_lsn()").flatMap { LSN($0) })
+            try await leader.value("INSERT INTO t VALUES ('later')")
+            try await crashed.catchUp(with: leader)
+            try await crashed.stop()
+            #expect(try await crashed.control.read(by: soon()).minimumRecoveryEnd ?? .zero > before)
         }
     }
 
@@ -308,47 +340,6 @@ import Testing
             try #require(try await replica.control.read(by: soon()).state == .shutDownInRecovery)
             try await startAsReplica(database, following: .member(member(leader)))
             try await replica.catchUp(with: leader)
-        }
-    }
-
-    @Test(arguments: [
-        ("cp ../%f %p", false, true), ("cp ../%f %p", true, false), ("", false, false),
-        ("missing-program %f %p", false, false),
-    ])
-    func `a timeline continues only if the archive is known to end before the shutdown`(
-        restoreCommand: String, hasLaterWAL: Bool, continues: Bool
-    ) async throws {
-        let member = try TestMember("single") {
-            $0.parameters["archive_mode"] = "on"
-            $0.parameters["archive_command"] = "cp %p ../%f"
-            $0.recoveryConfiguration["restore_command"] = .string(restoreCommand)
-        }
-        try await withMembers(member) {
-            try await member.bootstrap()
-            try await member.value("CREATE UNLOGGED TABLE t (n int)")
-            try await member.stop()
-            if hasLaterWAL {
-                let segment = try #require(await member.control.lastCheckpointSegment(by: soon()))
-                try AtomicFile.write(member.server.files.dataDirectory.appending("../\(segment)"), "from a later start")
-                member.takeOwnership(of: ["../\(segment)"])
-            }
-            let observation = try await member.database().server.monitor.observe(leaderTimeline: nil, by: soon(30))
-            #expect(observation.timelineContinuation == (continues ? .desirable : nil))
-        }
-    }
-
-    @Test func `an unlogged table is found in a tablespace`() async throws {
-        let member = try TestMember("single")
-        try await withMembers(member) {
-            try await member.bootstrap()
-            let (data, location) = (member.server.files.dataDirectory, member.directory + "/space")
-            try FileTree.create(FilePath(location))
-            member.takeOwnership(of: ["../space"])
-            try await member.value("CREATE TABLESPACE space LOCATION '\(location)'")
-            try await member.value("CREATE TABLE logged (n int) TABLESPACE space")
-            #expect(CleanShutdownExaminer.lacksUnloggedRelations(in: data))
-            try await member.value("CREATE UNLOGGED TABLE t (n int) TABLESPACE space")
-            #expect(!CleanShutdownExaminer.lacksUnloggedRelations(in: data))
         }
     }
 

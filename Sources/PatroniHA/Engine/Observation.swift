@@ -185,4 +185,8 @@ package enum RecoverySettingsStatus: String, Sendable, Hashable, Codable {
     /// A reload is enough to apply the desired settings.
     case needsReload
     case needsRestart
+    /// A former primary has replayed its own WAL, and needs a restart before it replays any other.
+    case endsIsolation
+
+    var requiresRestart: Bool { self == .needsRestart || self == .endsIsolation }
 }

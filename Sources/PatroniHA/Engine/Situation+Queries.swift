@@ -84,7 +84,6 @@ extension Situation {
     package var isStandbyLeader: Bool { isStandbyCluster && holdsLeaderLock && runningServer?.standby != nil }
     /// The desired upstream of this member, whether it is running or about to start (HA-134, HA-135).
     package var followTarget: FollowTarget { FollowerRules.desiredUpstream(self) }
-    package var upstreamAfterRestart: FollowTarget? { UpstreamTimelineCheck.upstreamAfterRestart(self) }
 
     package func hasPerformed(_ action: Action) -> Bool { facts.performedActions.contains(action) }
 

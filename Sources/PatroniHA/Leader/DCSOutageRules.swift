@@ -98,6 +98,7 @@ enum DCSOutageRules {
                 else { return nil }
                 return .act(.startJob(.start(.standby(.nobody))), because: .startingReadOnlyWithoutDCS)
             },
+            StartingServerRules.endIsolation,
             Rule(
                 "wait",
                 """

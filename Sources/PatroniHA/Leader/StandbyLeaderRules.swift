@@ -78,10 +78,10 @@ enum StandbyLeaderRules {
                 guard let state = situation.facts.upstream, state != .upToDate,
                     !FollowerRules.wasUpstreamRecentlyChanged(situation),
                     !UpstreamTimelineCheck.blocksUpstreamChange(situation),
-                    !situation.isPaused || state != .needsRestart
+                    !situation.isPaused || !state.requiresRestart
                 else { return nil }
                 return .act(
-                    .startJob(.follow(target, restart: state == .needsRestart)), because: .changingUpstream(target))
+                    .startJob(.follow(target, restart: state.requiresRestart)), because: .changingUpstream(target))
             },
             Rule(
                 "streams",

@@ -8,6 +8,7 @@ enum StartingServerRules {
         "starting-up",
         "PostgreSQL is starting and does not accept connections yet.", when: { $0.server == .starting },
         [
+            endIsolation,
             Rule(
                 "paused",
                 "If PostgreSQL is starting in maintenance mode, the agent waits and does not intervene."
@@ -22,15 +23,13 @@ enum StartingServerRules {
                 first compares the timelines, and rewinds a replica that has diverged.
                 """
             ) { situation in
-                let upstream = FollowerRules.desiredUpstream(situation)
-                let isUnverified = UpstreamTimelineCheck.isUnverifiedStandby(situation)
-                let desired =
-                    isUnverified ? upstream : UpstreamTimelineCheck.upstreamAtStartup(desired: upstream, situation)
+                let desired = desiredUpstream(situation)
+                // If a previous agent process has started the server, only its files show the upstream.
+                let isWrong = situation.ruleState.configuredUpstream.map { $0 != desired }
                 guard !situation.holdsLeaderLock || desired == .remote, situation.leader != nil,
-                    situation.ruleState.role != .primary,
-                    let target = situation.ruleState.configuredUpstream, target != desired
+                    situation.ruleState.role != .primary, isWrong ?? (situation.facts.upstream == .needsRestart)
                 else { return nil }
-                if isUnverified, desired != .nobody {
+                if UpstreamTimelineCheck.isUnverifiedStandby(situation), desired != .nobody {
                     return RejoinLeaderRules.rulesForRunningReplica.lazy.compactMap { $0.decide(situation) }.first
                 }
                 return .act(.startJob(.follow(desired, restart: true)), because: .changingUpstream(desired))
@@ -89,6 +88,33 @@ enum StartingServerRules {
                 .endCycle(.startTimedOutWithoutFailoverCandidate, again: .seconds(1))
             },
         ])
+
+    /// It also applies during a DCS outage.
+    static let endIsolation = Rule(
+        "end-isolation",
+        """
+        If a former primary has replayed its own WAL and has not diverged, the agent restarts PostgreSQL before it replays \
+        any other WAL. After a crash recovery, PostgreSQL might not record how far that replay has changed the data.
+        """
+    ) { situation in
+        guard situation.server == .starting, situation.job == nil, situation.ruleState.role != .primary else {
+            return nil
+        }
+        guard let settings = situation.facts.upstream else {
+            return .fetch(.upstreamSettingsCheck(desiredUpstream(situation)))
+        }
+        guard settings == .endsIsolation else { return nil }
+        let target = UpstreamTimelineCheck.upstreamAtStartup(
+            desired: FollowerRules.desiredUpstream(situation), situation)
+        return .act(.startJob(.follow(target, restart: true)), because: .changingUpstream(target))
+    }
+
+    /// A standby that has not been compared gets its upstream after the comparison.
+    private static func desiredUpstream(_ situation: Situation) -> FollowTarget {
+        let upstream = FollowerRules.desiredUpstream(situation)
+        return UpstreamTimelineCheck.isUnverifiedStandby(situation)
+            ? upstream : UpstreamTimelineCheck.upstreamAtStartup(desired: upstream, situation)
+    }
 
     private static func remainingStartTime(_ situation: Situation) -> Duration {
         situation.settings.primaryStartTimeout

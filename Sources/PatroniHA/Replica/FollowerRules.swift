@@ -76,8 +76,8 @@ enum FollowerRules {
                 guard let state = situation.facts.upstream, state != .upToDate, !wasUpstreamRecentlyChanged(situation),
                     !UpstreamTimelineCheck.blocksUpstreamChange(situation)
                 else { return nil }
-                let job = Job.follow(desiredUpstream(situation), restart: state == .needsRestart)
-                return situation.isPaused && state == .needsRestart
+                let job = Job.follow(desiredUpstream(situation), restart: state.requiresRestart)
+                return situation.isPaused && state.requiresRestart
                     ? nil : .act(.startJob(job), because: .changingUpstream(desiredUpstream(situation)))
             },
             Rule(

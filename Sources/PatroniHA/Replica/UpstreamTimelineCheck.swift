@@ -75,6 +75,8 @@ enum UpstreamTimelineCheck {
         guard let state = situation.facts.upstream, state != .upToDate,
             let own = situation.runningServer?.timeline, FollowerRules.desiredUpstream(situation) != .nobody
         else { return false }
+        // A former primary that has diverged could not start with its archive.
+        if state == .endsIsolation, !situation.isStandbyCluster { return true }
         if mightConfirmCommitsFalsely(on: own, situation) { return true }
         guard own > Timeline(1) else { return false }
         if situation.isStandbyCluster {
@@ -114,22 +116,6 @@ enum UpstreamTimelineCheck {
         let isUnverifiedPrimary = situation.ruleState.ownTimeline != nil && divergence != .none
         let isDivergedStandby = situation.settings.isSynchronous && divergence.isConfirmed(on: nil)
         return isUnverifiedPrimary || isDivergedStandby || isUnverifiedStandby(situation) ? .nobody : target
-    }
-
-    /// Returns the upstream for a replica that an operator restarts. If it is withheld, the rules set it after a comparison.
-    /// Returns nil if the replica streams from a server that the agent does not know, and would lose that connection.
-    static func upstreamAfterRestart(_ situation: Situation) -> FollowTarget? {
-        let (divergence, running) = (situation.ruleState.divergence, situation.runningServer)
-        if situation.leader == nil, running?.isStreaming == true {
-            return [
-                FollowerRules.desiredUpstream(situation), situation.ruleState.configuredUpstream ?? .nobody,
-                FollowerRules.upstreamWhileLeaderless(situation),
-            ].first { $0 != .nobody }
-        }
-        let mightHaveDiverged =
-            divergence.isConfirmed(on: running?.standby) || divergence != .none && running?.isStreaming == false
-        return situation.settings.isSynchronous && !situation.isStandbyCluster && mightHaveDiverged
-            ? .nobody : FollowerRules.desiredUpstream(situation)
     }
 
     /// Whether a replica that does not accept connections might have diverged, and would confirm the leader's synchronous commits

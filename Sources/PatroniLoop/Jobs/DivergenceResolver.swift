@@ -50,16 +50,15 @@ final class DivergenceResolver {
         return await rewinder.divergence(from: member)
     }
 
-    /// Throws if this member is a former primary and has WAL that the leader lacks. The check is needed in maintenance
-    /// mode, in which the rules neither check for divergence nor rewind.
-    func requireFormerPrimaryHasNotDiverged() async throws(JobFailure) {
+    /// Returns whether this member is a former primary that has not diverged, and throws if it has. The check is needed in
+    /// maintenance mode, in which the rules neither check a stopped server for divergence nor rewind it.
+    func verifyFormerPrimary() async throws(JobFailure) -> Bool {
         guard ruleState.role == .primary || ruleState.role == .demoted, let leader = cluster.current?.leaderMember,
             leader.name != me
-        else { return }
+        else { return false }
         switch await rewinder.divergence(from: leader) {
-        // Proceed even if the comparison failed, as it does for a clone that has never started. Any divergence is then
-        // detected when streaming begins.
-        case .none, .comparisonFailed: return
+        case .none: return true
+        case .comparisonFailed: return false
         case .unchecked, .diverged, .rewindFailed, .needsReinit:
             throw JobFailure(
                 """

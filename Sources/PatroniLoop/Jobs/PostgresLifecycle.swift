@@ -108,22 +108,11 @@ final class PostgresLifecycle {
     func restart(timeout: Duration?, isolation: isolated any Actor = #isolation) async throws(JobFailure) {
         let situation = observations.situation
         let asPrimary = situation.restartsAsPrimary
-        if postgres.status == .stopped {
-            if asPrimary {
-                await syncReplication.prepareForPrimaryStart()
-            } else {
-                try await divergence.requireFormerPrimaryHasNotDiverged()
-            }
-        }
-        guard let target = situation.upstreamAfterRestart else {
-            throw JobFailure(
-                "this replica could not reconnect after a restart, because the cluster has no leader; retry when it has one"
-            )
-        }
+        if asPrimary, postgres.status == .stopped { await syncReplication.prepareForPrimaryStart() }
+        let upstream = asPrimary ? nil : try await upstreamAfterRestart(situation)
         if !asPrimary { await publisher.beginSyncStandbyOptOut() }
         defer { publisher.endSyncStandbyOptOut() }
         let role = asPrimary ? .primary : standbyRole
-        let upstream = asPrimary ? nil : cluster.upstream(for: target, settings)
         let isLeader = asPrimary && lease.isValid
         if isLeader {
             try await stopLeaderForRestart()
@@ -145,6 +134,13 @@ final class PostgresLifecycle {
         divergence.recordServerStart()
         walReceiver.recordServerStart()
         await callbacks.didRestart(as: role)
+    }
+
+    /// A replica keeps its upstream, because only the rules compare the timelines before they change it.
+    private func upstreamAfterRestart(_ situation: Situation) async throws(JobFailure) -> Upstream {
+        let isCompared = postgres.status == .stopped ? try await divergence.verifyFormerPrimary() : false
+        return isCompared || settings.isStandbyCluster
+            ? cluster.upstream(for: situation.followTarget, settings) : try await replication.configuredUpstream()
     }
 
     private func stopLeaderForRestart(isolation: isolated any Actor = #isolation) async throws(JobFailure) {

@@ -8,6 +8,8 @@ import PatroniSupport
 package protocol ReplicationControl: Sendable {
     /// Compares the recovery settings of the running replica with those required to follow `upstream`.
     func compareRecoverySettings(with upstream: Upstream, by deadline: Moment) async -> RecoverySettingsStatus
+    /// Returns the server that the configuration file names as the upstream. Only the address of a member is reliable.
+    func configuredUpstream() async throws(JobFailure) -> Upstream
     /// Points the replica at `upstream`, by a restart if `restart` is true and otherwise by a reload.
     func follow(_ upstream: Upstream, restart: Bool) async throws(JobFailure)
     /// Resumes WAL replay that PostgreSQL has paused because its settings are lower than the primary's (HA-137).

@@ -183,15 +183,6 @@ package final class ConfigurationWriter {
         if exchange(&keepsWALForRewind, with: isKept) != isKept { await writeAndReload() }
     }
 
-    /// Applies the recovery settings that ``FormerPrimaryRecovery`` has overridden. Before PostgreSQL 14, `restore_command`
-    /// requires a restart, which the rules perform when they find the setting missing.
-    func endIsolation() async {
-        if instance.version ?? 0 < 140_000 {
-            await writes.run { writtenRecoverySettings?.parameters["restore_command"] = nil }
-        }
-        await writeAndReload()
-    }
-
     /// Sets whether a standby leader's files contain ``RecoverySettings/standbyLeaderParameter``.
     func setConfirmsDemotion(_ confirmsDemotion: Bool) async {
         self.confirmsDemotion = confirmsDemotion

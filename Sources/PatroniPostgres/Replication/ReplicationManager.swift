@@ -20,9 +20,13 @@ struct ReplicationManager {
     private let slots: SlotManager
     private let rebuilder: any ReplicaRebuilding
     private let snapshotWait: SnapshotWaitProbe
+    private let formerPrimary: FormerPrimaryRecovery
 
-    init(_ base: BaseComponents, controller: PostmasterController, slots: SlotManager, rebuilder: any ReplicaRebuilding)
-    {
+    init(
+        _ base: BaseComponents, controller: PostmasterController, slots: SlotManager, rebuilder: any ReplicaRebuilding,
+        formerPrimary: FormerPrimaryRecovery
+    ) {
+        self.formerPrimary = formerPrimary
         self.slots = slots
         instance = base.instance
         tracker = base.tracker
@@ -40,6 +44,7 @@ struct ReplicationManager {
     /// (HA-254, HA-260).
     func compareRecoverySettings(with upstream: Upstream, by deadline: Moment) async -> RecoverySettingsStatus {
         guard let server = try? await instance.server() else { return .upToDate }
+        if formerPrimary.needsRestart(following: upstream) { return .endsIsolation }
         if !slots.abandonedSlots(following: upstream).isEmpty { return .needsRestart }
         let desired = writer.recoverySettings(for: upstream, server)
         if let recovery = writer.writtenRecoverySettings {
@@ -53,6 +58,9 @@ struct ReplicationManager {
             running = try await RunningSettings.readRecoverySettings(
                 ServerConfiguration(server), try await connections.maintenanceConnection(by: deadline), by: deadline)
         } catch {
+            if await tracker.runningPostmaster?.status(by: deadline) == .starting {
+                return await isStartingWithOtherUpstream(than: desired, server) ? .needsRestart : .upToDate
+            }
             // If the server rejects the connection, its settings cannot be verified and are rewritten instead.
             if LoginRefusal(error) != nil { return .needsReload }
             log.warning(
@@ -69,6 +77,31 @@ struct ReplicationManager {
         case .reload: return .needsReload
         case .restart: return .needsRestart
         }
+    }
+
+    /// A former primary needs no upstream to start, and must not have one.
+    private func isStartingWithOtherUpstream(than desired: RecoverySettings, _ server: LocalServer) async -> Bool {
+        guard await !offPool({ FormerPrimaryRecovery.isPending(in: server.files) }),
+            let inFile = try? await connectionInFile(server)
+        else { return false }
+        return ["host", "port"].contains { inFile[$0] != desired.upstream?[$0] }
+    }
+
+    /// Returns `primary_conninfo` as postgresql.conf has it. The result is empty if the server has no upstream.
+    private func connectionInFile(_ server: LocalServer) async throws(JobFailure) -> ConnectionString {
+        do throws(FileError) {
+            let setting = try await ServerConfiguration(server).readParameters()["primary_conninfo"]
+            return setting.flatMap(ConnectionString.init(parsing:)) ?? [:]
+        } catch { throw JobFailure(error.description) }
+    }
+
+    func configuredUpstream() async throws(JobFailure) -> Upstream {
+        let connection = try await connectionInFile(instance.server())
+        guard let host = connection["host"] else { return .nobody }
+        let address = Endpoint(host: host, port: connection["port"].flatMap { Int($0) } ?? 5432)
+        var member = Member(name: MemberName(address.description))
+        member.connectionURL = "postgres://\(address)/\(connection["dbname"] ?? "")"
+        return .member(member)
     }
 
     func follow(_ upstream: Upstream, restart: Bool) async throws(JobFailure) {

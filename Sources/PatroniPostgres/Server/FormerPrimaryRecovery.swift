@@ -12,9 +12,12 @@ import SystemPackage
 /// A primary does not maintain the minimum recovery point in `pg_control`. If it crashes before its first checkpoint, its pages
 /// contain changes beyond that point, and PostgreSQL would follow a later timeline that lacks them.
 ///
-/// While the marker file exists, the server therefore starts without an upstream, and has no `restore_command`. The marker is
-/// removed when the minimum recovery point has reached the end of the server's own WAL, unless that WAL has diverged. If no
+/// While the marker file exists, the server therefore starts without an upstream, and has no `restore_command`. The replay is
+/// verified when the minimum recovery point has reached the end of the server's own WAL, unless that WAL has diverged. If no
 /// leader was available for the comparison, the history comes from the archive.
+///
+/// Only a restart or a promotion then removes the marker. A checkpointer or background writer that has written during the crash
+/// recovery never advances the minimum recovery point again, so pg_rewind would overlook whatever this postmaster replayed later.
 @PostgresActor
 final class FormerPrimaryRecovery {
     private let base: BaseComponents
@@ -23,6 +26,8 @@ final class FormerPrimaryRecovery {
     /// The postmaster for which an attempt to end the isolation has finished.
     private var examinedPID: Int32?
     private var attempt: PendingValue<Bool>?
+    /// The postmaster whose replay has been verified, and whether it must read the archive before an election.
+    private var verified: (pid: Int32, needsArchive: Bool)?
     /// The result of the last comparison since the server was a primary.
     private var hasDiverged: Bool?
     /// Where the WAL has diverged from the leader's history, if that is known.
@@ -32,6 +37,21 @@ final class FormerPrimaryRecovery {
 
     init(_ base: BaseComponents) { self.base = base }
 
+    private var isVerified: Bool { verified != nil && hasDiverged != true }
+
+    /// Returns whether the running server has to be restarted now, if its upstream is to be `upstream`.
+    func needsRestart(following upstream: Upstream) -> Bool {
+        guard isVerified, let verified, verified.pid == base.tracker.runningPostmaster?.pid else { return false }
+        return upstream != .nobody || hasDiverged == false || verified.needsArchive
+    }
+
+    /// Call it before every start as a replica, while the server is stopped.
+    func prepareReplicaStart() async {
+        if isVerified { await removeMarker() }
+        verified = nil
+        await recoverIfReplayHasFailed()
+    }
+
     /// This call blocks.
     nonisolated static func isPending(in files: ServerFiles) -> Bool { FileReading.exists(marker(in: files)) }
 
@@ -39,7 +59,7 @@ final class FormerPrimaryRecovery {
         AgentFile.formerPrimary.path(in: files.dataDirectory)
     }
 
-    /// Call it before every start as a replica. Returns the upstream with which the server is allowed to start.
+    /// Creates the marker if it is needed. Returns the upstream with which the server is allowed to start.
     static func prepareStart(of instance: LocalInstance, following upstream: Upstream, log: Logger)
         async throws(JobFailure) -> Upstream
     {
@@ -67,7 +87,7 @@ final class FormerPrimaryRecovery {
     ///
     /// Without full page writes, the WAL can refer to pages that were truncated later. A standby tolerates that only before
     /// the minimum recovery point, which is outdated until the first checkpoint after a promotion.
-    func recoverIfReplayHasFailed() async {
+    private func recoverIfReplayHasFailed() async {
         let (instance, files) = (base.instance, ServerFiles(base.instance.settings))
         guard await offPool({ Self.isPending(in: files) }),
             (try? await instance.controlDataReader.read(by: .distantFuture))?.state == .inArchiveRecovery,
@@ -88,6 +108,7 @@ final class FormerPrimaryRecovery {
     /// new timeline, PostgreSQL restores the segment with the same number from the old one.
     func filesInLeaderHistory(among names: [String]) async -> [String] {
         let files = ServerFiles(base.instance.settings)
+        if isVerified { return names }
         if hasDiverged != true, await !offPool({ Self.isPending(in: files) }) { return names }
         var firstAbandoned = ""
         if let fork, let size = await base.connections.walSegmentSize(by: base.time.now + .seconds(5)) {
@@ -97,11 +118,12 @@ final class FormerPrimaryRecovery {
         return names.filter { !OfflineWALArchiver.isSegmentFileName($0) || $0.dropFirst(8).prefix(16) < firstAbandoned }
     }
 
-    /// Ends the isolation if that is possible. Returns `status`, or `.starting` until that has been determined, because
-    /// PostgreSQL can accept connections before it has replayed its own WAL.
+    /// Verifies the replay if that is possible. Returns `status`, or `.starting` until that has been determined, because
+    /// PostgreSQL can accept connections before it has replayed its own WAL. A server whose restart is due is starting too.
     func advance(_ status: ServerStatus, by deadline: Moment) async -> ServerStatus {
         guard let running = status.running, let pid = base.tracker.runningPostmaster?.pid else { return status }
-        if running.isPrimary { (hasDiverged, fork, rejectedArchive) = (nil, nil, nil) }
+        if running.isPrimary { (hasDiverged, fork, rejectedArchive, verified) = (nil, nil, nil, nil) }
+        if pid == verified?.pid { return needsRestart(following: .nobody) ? .starting : status }
         if pid == releasedPID || pid == examinedPID && hasDiverged == true { return status }
         let (files, time) = (ServerFiles(base.instance.settings), base.time)
         let isPending = await offPool(by: deadline, time: time) { Self.isPending(in: files) }
@@ -114,23 +136,7 @@ final class FormerPrimaryRecovery {
             beginAttempt(on: running, pid: pid, after: end)
         }
         _ = await attempt?.value(by: min(deadline, time.now + .milliseconds(500)), time: time)
-        return pid == examinedPID || running.isPrimary ? status : .starting
-    }
-
-    /// Call it after a start without an upstream. Returns whether the isolation has ended, and the server needs a restart to
-    /// read the archive before an election. That is the case only before PostgreSQL 14.
-    func needsRestartForArchive() async -> Bool {
-        let files = ServerFiles(base.instance.settings)
-        guard let version = base.instance.version, version < 140_000,
-            base.instance.server(version: version).restoreCommand != nil, await offPool({ Self.isPending(in: files) })
-        else { return false }
-        while !Task.isCancelled, !JobToken.current.isCancelled {
-            let deadline = base.time.now + .seconds(2)
-            let status = await base.connections.statusInspector.status(of: base.tracker.postmaster, by: deadline)
-            guard status.running != nil else { return false }
-            if await advance(status, by: deadline) != .starting { return await !offPool { Self.isPending(in: files) } }
-        }
-        return false
+        return pid == examinedPID && !needsRestart(following: .nobody) || running.isPrimary ? status : .starting
     }
 
     /// A promotion must not reuse a timeline ID of the archive. PostgreSQL 13 cannot look them up before its next restart.
@@ -148,11 +154,12 @@ final class FormerPrimaryRecovery {
         } catch { throw JobFailure(error.description) }
     }
 
-    private func endIsolation() async {
+    private func endIsolation() async { if await removeMarker() { await base.writer.writeAndReload() } }
+
+    /// Returns whether there was a marker.
+    @discardableResult private func removeMarker() async -> Bool {
         let files = ServerFiles(base.instance.settings)
-        guard await offPool({ Self.isPending(in: files) && (try? DurableFile.remove(Self.marker(in: files))) != nil })
-        else { return }
-        await base.writer.endIsolation()
+        return await offPool { Self.isPending(in: files) && (try? DurableFile.remove(Self.marker(in: files))) != nil }
     }
 
     /// The attempt can outlast the cycle that has observed the server.
@@ -160,23 +167,38 @@ final class FormerPrimaryRecovery {
         guard attempt == nil else { return }
         let result = PendingValue<Bool>()
         attempt = result
-        Task.detached { result.resolve(await self.endIsolationIfVerified(running, pid: pid, upTo: end)) }
+        Task.detached { result.resolve(await self.verify(running, pid: pid, upTo: end)) }
     }
 
-    private func endIsolationIfVerified(_ running: RunningServer, pid: Int32, upTo end: LSN) async -> Bool {
+    private func verify(_ running: RunningServer, pid: Int32, upTo end: LSN) async -> Bool {
         defer { (examinedPID, attempt) = (pid, nil) }
-        var archived: (timeline: Timeline, history: TimelineHistory)?
-        if !running.isPrimary {
-            guard await recordMinimumRecoveryPoint(end, canConnect: running.loginRefusal == nil) else { return false }
-            if hasDiverged == nil, let own = running.timeline {
-                archived = await newestArchivedHistory(after: own, version: running.version)
-                compare(.standby(own, replayed: end), with: archived)
-            }
+        if running.isPrimary {
+            await endIsolation()
+            return true
+        }
+        guard await recordMinimumRecoveryPoint(end, canConnect: running.loginRefusal == nil) else { return false }
+        var needsArchive = true
+        if hasDiverged == nil, let own = running.timeline {
+            let archived = await newestArchivedHistory(after: own, version: running.version)
+            compare(.standby(own, replayed: end), with: archived)
+            if archived == nil { needsArchive = await mightArchiveContinue(own, after: end, version: running.version) }
         }
         guard hasDiverged != true, base.tracker.runningPostmaster?.pid == pid else { return false }
-        await endIsolation()
-        if let archived, running.version >= 140_000 { await waitUntilFollowing(archived.timeline, pid: pid) }
+        verified = (pid, needsArchive)
         return true
+    }
+
+    /// A primary cannot have archived its incomplete last segment, but this server might be a snapshot of one that has. PostgreSQL 13
+    /// always needs the restart, because a promotion cannot reload `restore_command`.
+    private func mightArchiveContinue(_ own: Timeline, after end: LSN, version: Int) async -> Bool {
+        let server = base.instance.server(version: version)
+        guard let command = server.restoreCommand else { return false }
+        let wal = server.files.walDirectory
+        guard version >= 140_000, let size = await offPool({ try? WALDirectory(wal, timelines: [own]).segmentSize })
+        else { return true }
+        return await base.instance.binaries.isArchived(
+            WALRange(start: end, count: 1).segmentFileName(on: own, segmentSize: size), using: command,
+            in: server.files.dataDirectory, as: .archivedHistory, by: base.time.now + .seconds(60)) != false
     }
 
     private func compare(_ local: LocalWALEnd, with archived: (timeline: Timeline, history: TimelineHistory)?) {
@@ -185,18 +207,6 @@ final class FormerPrimaryRecovery {
         else { return }
         base.log.warning("not using restore_command: the local WAL has diverged from archived timeline \(timeline)")
         (hasDiverged, rejectedArchive) = (hasDiverged ?? true, (local.timeline, timeline))
-    }
-
-    /// A promotion replays the archive's WAL only up to the timeline that PostgreSQL has already selected. PostgreSQL copies
-    /// the history file to `pg_wal` when it selects a timeline.
-    private func waitUntilFollowing(_ timeline: Timeline, pid: Int32) async {
-        let history = HistoryFile.path(of: timeline, in: ServerFiles(base.instance.settings).walDirectory)
-        let deadline = base.time.now + .seconds(300)
-        while base.time.now < deadline, base.tracker.runningPostmaster?.pid == pid,
-            await !offPool({ FileReading.exists(history) })
-        {
-            await base.time.sleep(until: base.time.now + .milliseconds(50))
-        }
     }
 
     /// Returns an LSN at or after the end of the server's own WAL, or nil if the replay has not reached that end.

@@ -40,7 +40,8 @@ package struct LocalDatabase: Sendable {
             rebuilder: rebuilder, formerPrimary: formerPrimary)
         server = ManagedServer(
             monitor: monitor, postmaster: postmaster, configuration: configuration,
-            replication: ReplicationManager(base, controller: postmaster, slots: slots, rebuilder: rebuilder),
+            replication: ReplicationManager(
+                base, controller: postmaster, slots: slots, rebuilder: rebuilder, formerPrimary: formerPrimary),
             synchronousCommit: synchronous, slots: slots,
             rewinder: rewinder,
             bootstrapper: Bootstrapper(

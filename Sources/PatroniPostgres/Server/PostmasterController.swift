@@ -73,10 +73,7 @@ struct PostmasterController {
 
     func start(_ start: StartupRole, timeout: Duration) async throws(JobFailure) {
         shutdown.setArchiverLimit(nil)
-        if case .standby = start { await formerPrimary.recoverIfReplayHasFailed() }
-        try await launcher.start(as: start, timeout: timeout)
-        guard case .standby(.nobody) = start, await formerPrimary.needsRestartForArchive() else { return }
-        try await stop(.fast, by: nil)
+        if case .standby = start { await formerPrimary.prepareReplicaStart() }
         try await launcher.start(as: start, timeout: timeout)
     }
 

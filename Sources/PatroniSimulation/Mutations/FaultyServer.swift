@@ -183,6 +183,7 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
     func compareRecoverySettings(with upstream: Upstream, by deadline: Moment) async -> RecoverySettingsStatus {
         await inner.compareRecoverySettings(with: upstream, by: deadline)
     }
+    func configuredUpstream() async -> Upstream { await inner.configuredUpstream() }
     func follow(_ upstream: Upstream, restart: Bool) async throws(JobFailure) {
         try await inner.follow(upstream, restart: restart)
     }

@@ -157,6 +157,10 @@ struct SimulatedServer: AllServerCapabilities {
         return world.postgresServers[id].upstream == server(for: upstream) ? .upToDate : .needsReload
     }
 
+    func configuredUpstream() async -> Upstream {
+        Upstream(member: world.postgresServers[id].upstream.map { Member(name: world.postgresServers[$0].name) })
+    }
+
     func server(for upstream: Upstream) -> ServerID? {
         switch upstream {
         case .nobody: nil

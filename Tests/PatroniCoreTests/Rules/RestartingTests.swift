@@ -16,27 +16,6 @@ import Testing
         return Situation(now, memory).restartsAsPrimary
     }
 
-    @Test func `a restart without a leader keeps the upstream of a streaming replica, or is refused`() {
-        var now = Observation.standby.paused.unlocked
-        now.lastClusterWithLeader = nil
-        var memory = RuleState()
-        #expect(Situation(now, memory).upstreamAfterRestart == nil)
-        memory.configuredUpstream = .member("alpha")
-        #expect(Situation(now, memory).upstreamAfterRestart == .member("alpha"))
-    }
-
-    @Test func `a restart gives no upstream to a replica that could confirm commits falsely`() {
-        func upstream(_ now: Observation, _ divergence: Divergence) -> FollowTarget? {
-            var memory = RuleState()
-            memory.divergence = divergence
-            return Situation(now, memory).upstreamAfterRestart
-        }
-        let stopped = Observation.stoppedStandby.settings { $0.synchronousMode = .quorum }
-        #expect(upstream(stopped, .diverged) == .nobody)
-        #expect(upstream(stopped, .none) == .member("alpha"))
-        #expect(upstream(.standby.settings { $0.synchronousMode = .quorum }, .unchecked) == .member("alpha"))
-    }
-
     @Test func whatRunsStaysWhatItIs() {
         #expect(isPrimaryAgain(.primary.noLease.ledBy("beta")))
         #expect(!isPrimaryAgain(.standby))

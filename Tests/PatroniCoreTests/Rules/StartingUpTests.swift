@@ -55,6 +55,17 @@ import Testing
             memory: { $0.recordJobStart(.start(.standby(.nobody)), at: .start) }, fires: "starting-up/another-leader",
             then: .begins(.follow(.member("alpha"), restart: true))),
         Row(
+            "a new agent corrects the upstream of a starting replica", standby, world: { $0.upstream = .needsRestart },
+            fires: "starting-up/another-leader", then: .begins(.follow(.member("alpha"), restart: true))),
+        Row(
+            "a verified former primary is restarted, also in maintenance mode", standby.paused,
+            world: { $0.upstream = .endsIsolation },
+            fires: "starting-up/end-isolation", then: .begins(.follow(.member("alpha"), restart: true))),
+        Row(
+            "a verified former primary is restarted without the DCS", standby.with { $0.dcs = .unreachable(.noAnswer) },
+            world: { $0.upstream = .endsIsolation },
+            fires: "store-silent/end-isolation", then: .begins(.follow(.nobody, restart: true))),
+        Row(
             "a synchronous standby is compared first", standby.settings { $0.synchronousMode = .quorum },
             memory: { $0.recordJobStart(.start(.standby(.nobody)), at: .start) }, fires: "starting-up/another-leader",
             then: .begins(.checkDivergence(from: .member("alpha")))),
