@@ -48,7 +48,10 @@ import Testing
                 $0.takes = .seconds(2)
             }, fires: "store-silent/lease-ends", then: .begins(.demote(.withoutDCS))),
         Row(
-            "the lease is about to end: too late to ask", silent.lease(5), fires: "store-silent/lease-ends",
+            "the lease is about to end: one brief attempt", silent.lease(5), fires: "failsafe/accepted",
+            then: .settles(.continuingInFailsafe)),
+        Row(
+            "the lease has ended, and the primary is not suspended", silent.lease(0), fires: "store-silent/lease-ends",
             then: .begins(.demote(.withoutDCS))),
         Row(
             "after a restart of the agent nobody knows whether somebody else leads", silent.noLease,
@@ -179,7 +182,8 @@ import Testing
         #expect(patience(10) == .milliseconds(2500))
         #expect(patience(7) == .seconds(2))
         #expect(patience(6) == .seconds(1))
-        #expect(patience(5) == nil)
+        #expect(patience(5) == .milliseconds(300))
+        #expect(patience(0) == nil)
     }
 
     @Test func `an agreement is good for a ttl from before the question, or for as long as the shortest promise`() {
