@@ -60,6 +60,7 @@ import Testing
             try await eventually("a running replica") {
                 await server.monitor.observe(leaderTimeline: nil, by: soon()).status.loginRefusal?.cause == .credentials
             }
+            try await server.replication.follow(.nobody, restart: true)
             #expect(!FormerPrimaryRecovery.isPending(in: member.server.files))
         }
     }

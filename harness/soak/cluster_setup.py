@@ -98,6 +98,7 @@ class Setup:
     has_fast_archive: bool = False
     shared_buffers: str = '16MB'
     is_overloaded: bool = False
+    max_wal_size: str = '32MB'
 
     @property
     def is_slow(self) -> bool:
@@ -238,6 +239,7 @@ class Setup:
             'pg_rewind': self.uses_rewind,
             'fast archive': self.has_fast_archive,
             f'shared_buffers {self.shared_buffers}': True,
+            f'max_wal_size {self.max_wal_size}': True,
             'consumer': self.has_consumer,
             'tablespace': self.has_tablespace,
             'linked pg_wal': self.has_linked_wal,
@@ -383,6 +385,9 @@ def _vary_recovery(setup: Setup, generator: random.Random) -> Setup:
         setup = replace(setup, shared_buffers='1MB', slowness=replace(setup.slowness, first_checkpoint=generator.randint(20, 60)))
     if generator.random() < 0.8 and not (setup.has_backups or setup.has_standby_cluster or setup.uses_archive):
         setup = replace(setup, has_fast_archive=True)
+    if setup.shared_buffers == '1MB' and generator.random() < 0.5:
+        # Its checkpoints are triggered by the WAL volume, and so are restartpoints during its crash recovery.
+        setup = replace(setup, max_wal_size='2MB')
     return setup
 
 

@@ -21,8 +21,8 @@ def dynamic_configuration(setup: Setup) -> dict[str, Any]:
         'max_prepared_transactions': 5,
         # The smaller value lets a bulk write remove WAL that a replica needs. The larger one is the default.
         'wal_keep_size': '16MB' if keeps_little_wal else '128MB',
-        'max_wal_size': '32MB',
-        'min_wal_size': '4MB',
+        'max_wal_size': setup.max_wal_size,
+        'min_wal_size': '2MB',
         'max_standby_streaming_delay': setup.standby_delay,
     }
     if setup.has_backups:
