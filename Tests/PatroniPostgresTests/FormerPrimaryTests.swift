@@ -22,6 +22,11 @@ import Testing
 
     private func startAsReplica(_ database: LocalDatabase, following upstream: Upstream = .nobody) async throws {
         try await database.server.postmaster.start(.standby(upstream), timeout: .seconds(100))
+        try await finishStart(database, following: upstream)
+    }
+
+    /// Does what the rules do for a starting replica.
+    private func finishStart(_ database: LocalDatabase, following upstream: Upstream = .nobody) async throws {
         try await eventually("the end of the replay", within: .seconds(100)) {
             if await database.server.monitor.observe(leaderTimeline: nil, by: soon()).status.running != nil {
                 return true
@@ -150,6 +155,21 @@ import Testing
             try await startAsReplica(crashed.database())
             try await crashed.promote()
             #expect(try await crashed.value("SELECT id FROM later") == "1")
+        }
+    }
+
+    @Test func `an isolated member notices a timeline that is archived later`() async throws {
+        try await withFailover(losesCommit: false) {
+            let command = $0.recoveryConfiguration["restore_command"]?.string ?? ""
+            $0.recoveryConfiguration["restore_command"] = .string("test -e ../open && \(command)")
+        } _: { crashed, _ in
+            let database = try await crashed.database()
+            try await startAsReplica(database)
+            try AtomicFile.write(crashed.server.files.dataDirectory.appending("../open"), "")
+            try await eventually("the new timeline") {
+                try await finishStart(database)
+                return (try? await crashed.value("SELECT id FROM later")) == "1"
+            }
         }
     }
 

@@ -269,6 +269,7 @@ extension RuleState {
         case .follow(let upstream, restart: _):
             configuredUpstream = upstream
             upstreamChangedAt = now
+            if role == .primary { role = .demoted }
         case .start(.primary): configuredUpstream = nil
         case .promote:
             (configuredUpstream, raceBackoffUntil) = (nil, nil)

@@ -97,7 +97,7 @@ enum StartingServerRules {
         any other WAL. After a crash recovery, PostgreSQL might not record how far that replay has changed the data.
         """
     ) { situation in
-        guard situation.server == .starting, situation.job == nil, situation.ruleState.role != .primary else {
+        guard situation.server == .starting, situation.job == nil else {
             return nil
         }
         guard let settings = situation.facts.upstream else {

@@ -26,8 +26,8 @@ final class FormerPrimaryRecovery {
     /// The postmaster for which an attempt to end the isolation has finished.
     private var examinedPID: Int32?
     private var attempt: PendingValue<Bool>?
-    /// The postmaster whose replay has been verified, and whether it must read the archive before an election.
-    private var verified: (pid: Int32, needsArchive: Bool)?
+    /// The postmaster whose replay has been verified, where its WAL ends, and whether it must read the archive before an election.
+    private var verified: (pid: Int32, end: LSN, needsArchive: Bool, at: Moment)?
     /// The result of the last comparison since the server was a primary.
     private var hasDiverged: Bool?
     /// Where the WAL has diverged from the leader's history, if that is known.
@@ -123,7 +123,14 @@ final class FormerPrimaryRecovery {
     func advance(_ status: ServerStatus, by deadline: Moment) async -> ServerStatus {
         guard let running = status.running, let pid = base.tracker.runningPostmaster?.pid else { return status }
         if running.isPrimary { (hasDiverged, fork, rejectedArchive, verified) = (nil, nil, nil, nil) }
-        if pid == verified?.pid { return needsRestart(following: .nobody) ? .starting : status }
+        if let verified, pid == verified.pid {
+            if needsRestart(following: .nobody) { return .starting }
+            // Another member can be promoted later, so the archive is polled as PostgreSQL would poll it.
+            if hasDiverged == nil, base.time.now - verified.at >= .seconds(5) {
+                beginAttempt(on: running, pid: pid, after: verified.end)
+            }
+            return status
+        }
         if pid == releasedPID || pid == examinedPID && hasDiverged == true { return status }
         let (files, time) = (ServerFiles(base.instance.settings), base.time)
         let isPending = await offPool(by: deadline, time: time) { Self.isPending(in: files) }
@@ -184,7 +191,7 @@ final class FormerPrimaryRecovery {
             if archived == nil { needsArchive = await mightArchiveContinue(own, after: end, version: running.version) }
         }
         guard hasDiverged != true, base.tracker.runningPostmaster?.pid == pid else { return false }
-        verified = (pid, needsArchive)
+        verified = (pid, end, needsArchive, base.time.now)
         return true
     }
 

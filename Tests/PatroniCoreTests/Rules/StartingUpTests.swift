@@ -66,6 +66,10 @@ import Testing
             world: { $0.upstream = .endsIsolation },
             fires: "store-silent/end-isolation", then: .begins(.follow(.nobody, restart: true))),
         Row(
+            "a verified former primary is restarted although pg_control has shown a primary", leader.unlocked,
+            memory: { $0.wasPrimary() }, world: { $0.upstream = .endsIsolation },
+            fires: "starting-up/end-isolation", then: .begins(.follow(.nobody, restart: true))),
+        Row(
             "a synchronous standby is compared first", standby.settings { $0.synchronousMode = .quorum },
             memory: { $0.recordJobStart(.start(.standby(.nobody)), at: .start) }, fires: "starting-up/another-leader",
             then: .begins(.checkDivergence(from: .member("alpha")))),
