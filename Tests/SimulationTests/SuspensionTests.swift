@@ -156,6 +156,23 @@ import Testing
         expect(await events(of: 0, in: plan), has: ["failsafe/accepted"], lacks: Self.ended)
     }
 
+    @Test(arguments: [72, 75, 78, 81])
+    func `a standby that has accepted failsafe mode does not seal`(start: Int) async {
+        let settings: JSONObject = ["failsafe_mode": true, "synchronous_mode": true]
+        let lines = await events(
+            of: 1, in: plan(settings, members: 2, [(.dcsPartition(0), 60, 100), (.nodeFreeze(0), start, 7)]))
+        #expect(
+            lines.contains { $0.contains("sealed-failover/seal") }
+                == lines.contains { $0.contains("sealed-failover/won") })
+    }
+
+    @Test func `a stopped replica does not prevent the resumption in failsafe mode`() async {
+        let faults: [(Fault, at: Int, lasts: Int)] = [
+            (.dcsOutage(isForgiving: true), 60, 200), (.serverCrash(2), 70, 1), (.nodeFreeze(0), 100, 35),
+        ]
+        expect(await events(of: 0, in: plan(["failsafe_mode": true], faults)), has: Self.resumed, lacks: Self.ended)
+    }
+
     /// Beta is promoted during the suspension, and has stepped down again when alpha's agent returns.
     @Test func `failsafe mode does not resume a primary that has been replaced`() async {
         let faults: [(Fault, at: Int, lasts: Int)] = [

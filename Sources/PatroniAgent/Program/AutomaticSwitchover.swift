@@ -4,6 +4,7 @@ import Logging
 import PatroniAPI
 import PatroniAssessment
 import PatroniClusterModel
+import PatroniConfiguration
 import PatroniDiagnostics
 import PatroniHA
 import PatroniPlatform
@@ -96,7 +97,11 @@ struct AutomaticSwitchover: Sendable {
     }
 
     /// A checkpoint on a full volume crashes PostgreSQL, so the candidate must be ready for a failover that loses nothing.
+    /// Asynchronous commits also need a clean shutdown, and so the WAL reserve on that volume.
     private func successorOfFullLeader(_ snapshot: StatusSnapshot) async -> Member? {
+        let reserve = AgentFile.walReserve.path(in: dataDirectory)
+        let hasReserve = await offPool { (try? FileSystemSpace.at(reserve))?.isFull == true }
+        guard hasReserve || snapshot.settings.isSynchronous else { return nil }
         guard let cluster = snapshot.cluster, let end = await backend.readPostgresStatus().status?.running?.position
         else { return nil }
         await time.sleep(until: time.now + .milliseconds(200))

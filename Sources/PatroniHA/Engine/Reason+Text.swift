@@ -254,6 +254,8 @@ extension Reason {
             "DCS is not accessible, the leader lock expires in \(left.wholeSeconds) s: \(failure)"
         case .continuingInFailsafe:
             "continue to run as a leader because failsafe mode is enabled and all members are accessible"
+        case .failsafeNotAccepted(_, let objections) where objections.isEmpty:
+            "DCS is not accessible, the leader lock has expired, and another member might have been promoted since"
         case .failsafeNotAccepted(let left, let objections):
             "DCS is not accessible, the leader lock expires in \(left.wholeSeconds) s, "
                 + "and not all members have accepted the failsafe request: "

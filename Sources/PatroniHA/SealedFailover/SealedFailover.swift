@@ -36,7 +36,10 @@ enum SealedFailover {
             return false
         }
         if situation.isSealed || situation.hasPerformed(.takeOverInSealedFailover) { return true }
-        guard situation.observation.sealedFailover.unreachableLeader == leader else { return false }
+        // A failsafe promise rules out the takeover, so a seal would only block the commits of a leader that returns.
+        guard situation.observation.sealedFailover.unreachableLeader == leader,
+            situation.failsafePromiseRecipient == nil
+        else { return false }
         if situation.settings.takeoverListKey == .successors {
             return cluster.successors.isLed(by: leader) && cluster.successors.hasStandby(situation.me)
                 && cluster.sealedFailoverObstacle(situation.settings) == nil

@@ -16,6 +16,8 @@ final class FailsafeMembership {
     private var steppedDownLeaders: [MemberName] = []
     /// Each member's LSN, as reported in the last failsafe check that all members accepted.
     private var memberLSNs: [MemberName: LSN] = [:]
+    /// The members whose PostgreSQL was not running at the last read of the DCS, or the last failsafe check since.
+    private(set) var stoppedMembers: [MemberName] = []
     /// Nil if the previous agent process is known to have left no promise.
     private var agentStartedAt: Moment?
     /// Whether the agent has recorded that it has no promise, and so must not make one.
@@ -75,6 +77,7 @@ final class FailsafeMembership {
     func observe(_ state: Cluster) {
         map.recordRead(state.failsafe)
         failsafeKeyContent = state.failsafe
+        stoppedMembers = state.members.filter { !$0.isRunning }.map(\.name)
         lastLeader = state.isLeaderLockFree ? nil : state.leader.map { .init(name: $0.name, at: now) }
     }
 
@@ -100,7 +103,9 @@ final class FailsafeMembership {
     }
 
     func recordCheck(_ responses: FailsafeResponses) {
-        if responses.haveAllAccepted { memberLSNs = responses.positions }
+        guard responses.haveAllAccepted else { return }
+        memberLSNs = responses.positions
+        stoppedMembers = responses.replies.map(\.name).filter { memberLSNs[$0] == nil }
     }
 
     func recordStepDown(of leader: MemberName) {

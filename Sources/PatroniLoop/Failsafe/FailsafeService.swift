@@ -65,7 +65,7 @@ final class FailsafeService {
         }
         for reply in responses.replies { logReply(reply, from: members[reply.name] ?? "") }
         let claim = leaseKeeper.extend(with: responses, to: attempt)
-        failsafe.recordCheck(responses)
+        if lease.isValid { failsafe.recordCheck(responses) }
         board.publishSnapshot()
         return .failsafeResponses(responses, claim)
     }
@@ -80,7 +80,7 @@ final class FailsafeService {
             return member
         }
         return await peers.status(of: members, by: now + Situation.peerQueryTimeout).allSatisfy {
-            !$0.mightBePrimary && $0.response?.timeline.map { $0 <= own } == true
+            !$0.mightBePrimary && ($0.response?.timeline.map { $0 <= own } ?? failsafe.stoppedMembers.contains($0.name))
         }
     }
 

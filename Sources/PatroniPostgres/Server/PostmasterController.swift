@@ -129,6 +129,17 @@ struct PostmasterController {
         if let postmaster = tracker.runningPostmaster { await senders.terminate(of: members, in: postmaster) }
     }
 
+    /// Without free space, the shutdown checkpoint crashes PostgreSQL before the replicas have received the last commits.
+    private func releaseReserveIfVolumeIsFull() async {
+        let settings = instance.settings
+        let reserve = WALReserve(walDirectory: ServerFiles(settings).walDirectory, size: settings.walReserveSize)
+        guard reserve.size > 0,
+            await offPool(by: time.now + .milliseconds(200), time: time, { reserve.releaseHalfIfVolumeIsFull() })
+                == true
+        else { return }
+        log.warning("released half of the space in \"\(reserve.path)\" for the shutdown, because the volume is full")
+    }
+
     private func stop(
         _ mode: StopMode, by deadline: Moment?, requestBy requestDeadline: Moment? = nil,
         keepingWALSendersOf members: [MemberName]?,
@@ -143,6 +154,7 @@ struct PostmasterController {
             return
         }
         if mode != .immediate { await scripts.runBeforeStop(stopDeadline: requestDeadline ?? deadline) }
+        if mode != .immediate { await releaseReserveIfVolumeIsFull() }
         var consumers: ShutdownSupervisor.Consumers?
         if let members {
             // If this cluster is becoming a standby cluster, a physical client can be the next primary.
