@@ -170,7 +170,9 @@ import Testing
         let faults: [(Fault, at: Int, lasts: Int)] = [
             (.dcsOutage(isForgiving: true), 60, 200), (.serverCrash(2), 70, 1), (.nodeFreeze(0), 100, 35),
         ]
-        expect(await events(of: 0, in: plan(["failsafe_mode": true], faults)), has: Self.resumed, lacks: Self.ended)
+        expect(
+            await events(of: 0, in: plan(["failsafe_mode": true], faults)), has: ["PostgreSQL goes on"],
+            lacks: Self.ended)
     }
 
     /// Beta is promoted during the suspension, and has stepped down again when alpha's agent returns.
