@@ -80,7 +80,9 @@ final class FailsafeService {
             return member
         }
         return await peers.status(of: members, by: now + Situation.peerQueryTimeout).allSatisfy {
-            !$0.mightBePrimary && ($0.response?.timeline.map { $0 <= own } ?? failsafe.stoppedMembers.contains($0.name))
+            // A stopped server reports no timeline. One that has stepped down is neither crashed nor known as stopped.
+            let hasStoppedAsReplica = $0.response?.state == .crashed || failsafe.stoppedMembers.contains($0.name)
+            return !$0.mightBePrimary && ($0.response?.timeline.map { $0 <= own } ?? hasStoppedAsReplica)
         }
     }
 
