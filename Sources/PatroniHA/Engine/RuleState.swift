@@ -140,10 +140,7 @@ extension RuleState {
             recordLeaderStreamedFrom(server, observation)
             wasPostgresRunning = true
             (crashedAt, isSwitchoverCancelled, wasFenced) = (nil, nil, nil)
-            startFailure = nil
-            startingSince = nil
-            stoppedSince = nil
-            unresponsiveSince = nil
+            (startFailure, startingSince, stoppedSince, unresponsiveSince) = (nil, nil, nil, nil)
             if observation.job == nil || role == .uninitialized {
                 // Keep the standby leader role for a server in recovery. PostgreSQL does not show whether a replica is
                 // the standby leader, so only the rules can clear that role.
@@ -154,16 +151,19 @@ extension RuleState {
             // A server that is shutting down also rejects connections.
             let isStopping =
                 if case .restart = observation.job?.job { observation.job?.isIrreversible == false } else { false }
-            startingSince = isStopping ? nil : startingSince ?? observation.now
-            unresponsiveSince = nil
-            if observation.job == nil { deriveRoleFromControlData(observation) }
+            (startingSince, unresponsiveSince) = (isStopping ? nil : startingSince ?? observation.now, nil)
+            guard observation.job == nil else { break }
+            deriveRoleFromControlData(observation)
+            // A former primary can replay later timelines from the archive before it is first seen running.
+            if ownTimeline == .predatesAgentWithUnknownID, case .initialized(let control) = observation.dataDirectory {
+                ownTimeline = control.newestTimeline.map(OwnTimelineState.predatesAgent) ?? ownTimeline
+            }
         case .unresponsive:
             unresponsiveSince = unresponsiveSince ?? observation.serverUnresponsiveSince ?? observation.now
             wasPostgresRunning = true
             if observation.job == nil { deriveRoleFromControlData(observation) }
         case .stopped:
-            startingSince = nil
-            unresponsiveSince = nil
+            (startingSince, unresponsiveSince) = (nil, nil)
             recordStopped(observation)
         }
         if leaderLockFreeSince == nil || wasInMaintenanceMode || observation.isStreamingFromServerWithoutAgent {

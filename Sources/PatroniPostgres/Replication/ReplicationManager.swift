@@ -112,7 +112,7 @@ struct ReplicationManager {
             }
             return
         }
-        try await controller.stop(.fast, by: nil)
+        try await controller.stopReplicaForRestart()
         await slots.removeAbandonedSlots(following: upstream)
         try await controller.start(.standby(upstream), timeout: instance.settings.startTimeout)
     }

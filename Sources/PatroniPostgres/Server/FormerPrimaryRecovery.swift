@@ -186,26 +186,41 @@ final class FormerPrimaryRecovery {
         guard await recordMinimumRecoveryPoint(end, canConnect: running.loginRefusal == nil) else { return false }
         var needsArchive = true
         if hasDiverged == nil, let own = running.timeline {
-            let archived = await newestArchivedHistory(after: own, version: running.version)
-            compare(.standby(own, replayed: end), with: archived)
-            if archived == nil { needsArchive = await mightArchiveContinue(own, after: end, version: running.version) }
+            if let command = await overriddenRestoreCommand() {
+                let archived = await newestArchivedHistory(after: own, using: command)
+                compare(.standby(own, replayed: end), with: archived)
+                // A promotion cannot reload restore_command before PostgreSQL 14.
+                if archived == nil, running.version >= 140_000 {
+                    needsArchive = await mightArchiveContinue(own, after: end, using: command)
+                }
+            } else {
+                needsArchive = false
+            }
         }
         guard hasDiverged != true, base.tracker.runningPostmaster?.pid == pid else { return false }
         verified = (pid, end, needsArchive, base.time.now)
         return true
     }
 
-    /// A primary cannot have archived its incomplete last segment, but this server might be a snapshot of one that has. PostgreSQL 13
-    /// always needs the restart, because a promotion cannot reload `restore_command`.
-    private func mightArchiveContinue(_ own: Timeline, after end: LSN, version: Int) async -> Bool {
-        let server = base.instance.server(version: version)
-        guard let command = server.restoreCommand else { return false }
-        let wal = server.files.walDirectory
-        guard version >= 140_000, let size = await offPool({ try? WALDirectory(wal, timelines: [own]).segmentSize })
-        else { return true }
+    /// Returns the `restore_command` that the server would have without the isolation. It can come from an included file.
+    private func overriddenRestoreCommand() async -> String? {
+        if let command = try? await base.instance.server().restoreCommand { return command }
+        let query = """
+            SELECT setting FROM pg_catalog.pg_file_settings
+             WHERE pg_catalog.lower(name) = 'restore_command' AND setting <> '' ORDER BY seqno DESC LIMIT 1
+            """
+        return (try? await base.connections.statusInspector.query(query, by: base.time.now + .seconds(2)))?.first?[0]
+    }
+
+    /// A primary cannot have archived its incomplete last segment, but this server might be a snapshot of one that has.
+    private func mightArchiveContinue(_ own: Timeline, after end: LSN, using command: String) async -> Bool {
+        let files = ServerFiles(base.instance.settings)
+        guard let size = await offPool({ try? WALDirectory(files.walDirectory, timelines: [own]).segmentSize }) else {
+            return true
+        }
         return await base.instance.binaries.isArchived(
             WALRange(start: end, count: 1).segmentFileName(on: own, segmentSize: size), using: command,
-            in: server.files.dataDirectory, as: .archivedHistory, by: base.time.now + .seconds(60)) != false
+            in: files.dataDirectory, as: .archivedHistory, by: base.time.now + .seconds(60)) != false
     }
 
     private func compare(_ local: LocalWALEnd, with archived: (timeline: Timeline, history: TimelineHistory)?) {
@@ -238,10 +253,9 @@ final class FormerPrimaryRecovery {
     }
 
     /// Returns the timeline that PostgreSQL would follow, if the archive has a later one than `own`.
-    private func newestArchivedHistory(after own: Timeline, version: Int) async -> (Timeline, TimelineHistory)? {
-        let server = base.instance.server(version: version)
-        guard let command = server.restoreCommand else { return nil }
-        let data = server.files.dataDirectory
+    private func newestArchivedHistory(after own: Timeline, using command: String) async -> (Timeline, TimelineHistory)?
+    {
+        let data = base.instance.settings.dataDirectory
         var newest: (timeline: Timeline, history: TimelineHistory)?
         while true {
             let timeline = (newest?.timeline ?? own).next

@@ -78,7 +78,17 @@ struct PostmasterController {
     }
 
     func stop(_ mode: StopMode, by deadline: Moment?) async throws(JobFailure) {
+        let wasRunning = tracker.postmaster != nil
         try await stop(mode, by: deadline, keepingWALSendersOf: nil)
+        if wasRunning, mode != .immediate {
+            await ArchiveBacklog.waitForCurrentFile(of: instance, log: log, by: deadline ?? .distantFuture)
+        }
+    }
+
+    /// Commits might be waiting for this replica, and archiving continues after the restart.
+    func stopReplicaForRestart() async throws(JobFailure) {
+        limitArchiver(skipping: .backlog)
+        try await stop(.fast, by: nil, keepingWALSendersOf: nil)
     }
 
     func stopKeepingWALSenders(of members: [MemberName], requestBy requestDeadline: Moment?) async throws(JobFailure) {
@@ -171,9 +181,6 @@ struct PostmasterController {
         try await shutdown.shutDown(postmaster, mode, by: deadline, consumers: consumers)
         tracker.recordStop()
         writer.forgetWrittenRecoverySettings()
-        // Another member might be waiting for the leader lock.
-        guard mode != .immediate, members == nil else { return }
-        await ArchiveBacklog.waitForCurrentFile(of: instance, log: log, by: deadline ?? .distantFuture)
     }
 
     func promote(

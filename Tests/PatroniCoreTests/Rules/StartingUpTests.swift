@@ -10,6 +10,20 @@ import Testing
 @Suite("Starting up") struct StartingUpTests {
     static let leader = Observation.crashedPrimary.server(.starting)
     static let standby = Observation.stoppedStandby.server(.starting)
+
+    @Test func `a former primary does not take a timeline from the archive for its own`() {
+        var memory = RuleState()
+        memory.update(with: Self.leader.unlocked)
+        memory.update(
+            with: Observation.standby.with {
+                $0.server = .running(
+                    RunningServer(
+                        recovery: .standby(
+                            StandbyProgress(received: nil, replayed: LSN(200), replicationState: nil, upstream: nil)),
+                        timeline: Timeline(7), version: 150_000, postmasterStartTime: nil))
+            })
+        #expect(memory.ownTimeline == .predatesAgent(Timeline(1)))
+    }
     static let since: @Sendable (Int) -> @Sendable (inout RuleState) -> Void = { seconds in
         {
             $0.wasPrimary()
