@@ -26,12 +26,13 @@ skips = $(addprefix --skip ,$(1))
 # time out. The contract tests of the leader lock and the tests of a former primary mostly wait for timeouts.
 DCS_ROW = ^PatroniDCSTests ^TidyTests
 POSTGRES_ROW = ^PatroniPostgresTests ^PatroniControlTests
+REJOIN_ROW = $(addprefix ^PatroniPostgresTests.,FormerPrimaryTests/ RewindTests/ PartialRewindTests/ ReplicaLinkReplayTests/)
 SIMULATION_ROW = ^SimulationTests ^PatroniAgentTests ^PatroniProvisioningTests
 REGULAR_ROWS = '$(call filters,$(SCENARIOS_1))' '$(call filters,$(SCENARIOS_2))' '$(call filters,$(SCENARIOS_3))' \
     '--filter StoreContractLeaderTests' \
     '$(call filters,$(DCS_ROW)) $(call skips,StoreContractLeaderTests $(EXTENDED_DCS))' \
-    '$(call filters,$(POSTGRES_ROW)) $(call skips,PostgresTests.FormerPrimaryTests $(EXTENDED_POSTGRES))' \
-    '--filter PostgresTests.FormerPrimaryTests' \
+    '$(call filters,$(POSTGRES_ROW)) $(call skips,$(REJOIN_ROW) $(EXTENDED_POSTGRES))' \
+    '$(call filters,$(REJOIN_ROW))' \
     '$(call filters,$(SIMULATION_ROW)) $(SKIPPED)' \
     '$(call skips,^IntegrationTests $(DCS_ROW) $(POSTGRES_ROW) $(SIMULATION_ROW) $(EXTENDED_CORE))'
 

@@ -32,10 +32,13 @@ import Testing
             kill(pid, SIGSTOP)
             try await observer.execute("SET synchronous_commit = off; INSERT INTO public.t SELECT", by: soon())
             await time.sleep(until: time.now + .seconds(1))
-            // The backend might have been suspended while it was still waiting for the lock.
+            // The backend might have been suspended while it was still waiting for the lock. On a busy disk, another
+            // process can hold that lock for a while.
             let sql = """
                 SELECT 1 FROM pg_stat_activity
                 WHERE wait_event_type = 'LWLock' AND wait_event = 'WALWrite' AND pid <> \(pid)
+                AND NOT EXISTS (SELECT 1 FROM pg_stat_activity
+                    WHERE wait_event_type = 'IO' AND wait_event ILIKE 'wal%' AND pid <> \(pid))
                 """
             return try await !observer.query(sql, by: soon()).isEmpty
         }
