@@ -197,6 +197,19 @@ import Testing
         }
     }
 
+    @Test func `a restart does not give a replica an upstream with which it has not been compared`() async throws {
+        let rig = try await Rig()
+        let (alpha, beta) = (try await rig.member("alpha"), try await rig.member("beta"))
+        try await rig.configure(["pause": true])
+        await alpha.server.place(.primary, control: .inProduction)
+        await beta.server.place(.stopped, control: .inArchiveRecovery)
+        try await rig.running(alpha, beta) {
+            try await rig.eventually("beta has seen the leader") { beta.status.current.cluster?.leaderName == "alpha" }
+            #expect(await beta.agent.restart(RestartRequest()) == .restarted)
+            #expect(await beta.server.upstreamAtStart == .nobody)
+        }
+    }
+
     @Test func `in maintenance mode nothing is restarted, afterwards it is`() async throws {
         let rig = try await Rig()
         let (alpha, beta) = (try await rig.member("alpha"), try await rig.member("beta"))

@@ -80,6 +80,7 @@ actor ModelServer: AllServerCapabilities {
     private var upstream: MemberName?
     /// Of a standby cluster's leader.
     private(set) var followsRemote = false
+    private(set) var upstreamAtStart: Upstream?
     private var checkpoint: ShutdownCheckpoint?
     private(set) var did: [String] = []
     private(set) var slotReconciliationCount = 0
@@ -221,7 +222,7 @@ actor ModelServer: AllServerCapabilities {
         switch start {
         case .primary: become(.primary)
         case .standby(let upstream):
-            self.upstream = upstream.member?.name
+            (self.upstream, upstreamAtStart) = (upstream.member?.name, upstream)
             if case .remote = upstream { followsRemote = true } else { followsRemote = false }
             become(.standby)
         }

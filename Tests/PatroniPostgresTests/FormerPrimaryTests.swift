@@ -14,13 +14,13 @@ import Testing
 @testable import PatroniPostgres
 
 @Suite(.fewAtATime) struct FormerPrimaryTests {
-    private func member(_ server: TestMember) -> Member {
+    func member(_ server: TestMember) -> Member {
         var member = Member(name: server.server.name)
         member.connectionURL = "postgres://127.0.0.1:\(server.endpoint.port)/postgres"
         return member
     }
 
-    private func startAsReplica(_ database: LocalDatabase, following upstream: Upstream = .nobody) async throws {
+    func startAsReplica(_ database: LocalDatabase, following upstream: Upstream = .nobody) async throws {
         try await database.server.postmaster.start(.standby(upstream), timeout: .seconds(100))
         try await finishStart(database, following: upstream)
     }
@@ -40,7 +40,7 @@ import Testing
 
     /// `crashed` fails before its first checkpoint as a primary. With `losesCommit`, it has written a page that `leader`
     /// lacks. Its `restore_command` reads the WAL of `leader`.
-    private func withFailover(
+    func withFailover(
         losesCommit: Bool, configure: (inout PostgresSettings) -> Void = { _ in },
         _ body: (_ crashed: TestMember, _ leader: TestMember) async throws -> Void
     ) async throws {

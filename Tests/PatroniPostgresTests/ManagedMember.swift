@@ -50,9 +50,10 @@ extension TestMember {
         takeOwnership(of: copy.slots.compactMap(\.snapshot).map { "pg_logical/snapshots/\($0.fileName)" })
     }
 
-    func database(logger: Logger = testLogger, cluster: ClusterSettings = ClusterSettings()) async throws
-        -> LocalDatabase
-    {
+    func database(
+        logger: Logger = testLogger, cluster: ClusterSettings = ClusterSettings(), adoptsServer: Bool = true,
+        changing change: (inout PostgresSettings) -> Void = { _ in }
+    ) async throws -> LocalDatabase {
         var configuration = try AgentConfiguration(local: [
             "scope": .string(server.scope), "name": .string(server.name.text), "restapi": ["listen": "127.0.0.1:1"],
             "embedded": ["path": .string(directory + "/store")],
@@ -62,13 +63,14 @@ extension TestMember {
             ],
         ])
         configuration.postgres = server.settings
+        change(&configuration.postgres)
         let base = await BaseComponents(
             configuration, cluster: cluster, time: time, logger: logger, binaries: programs)
         let lostWAL = await LostWALKeeper(base)
         let database = await LocalDatabase(
             base, lostWAL: lostWAL, upgrader: MajorUpgrader(base, lostWAL: lostWAL), restorer: ClusterRestorer(base),
             rebuilder: ReplicaRebuilder(base))
-        await database.postmaster.adoptRunningServer(by: soon())
+        if adoptsServer { await database.postmaster.adoptRunningServer(by: soon()) }
         return database
     }
 }

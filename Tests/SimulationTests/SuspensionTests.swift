@@ -159,11 +159,9 @@ import Testing
     @Test(arguments: [72, 75, 78, 81])
     func `a standby that has accepted failsafe mode does not seal`(start: Int) async {
         let settings: JSONObject = ["failsafe_mode": true, "synchronous_mode": true]
-        let lines = await events(
-            of: 1, in: plan(settings, members: 2, [(.dcsPartition(0), 60, 100), (.nodeFreeze(0), start, 7)]))
-        #expect(
-            lines.contains { $0.contains("sealed-failover/seal") }
-                == lines.contains { $0.contains("sealed-failover/won") })
+        let plan = plan(settings, members: 2, [(.dcsPartition(0), 60, 100), (.nodeFreeze(0), start, 7)])
+        expect(await events(of: 1, in: plan), has: [], lacks: ["sealed-failover/seal"])
+        expect(await events(of: 0, in: plan), has: ["failsafe/accepted"], lacks: Self.ended)
     }
 
     @Test func `a stopped replica does not prevent the resumption in failsafe mode`() async {

@@ -9,8 +9,8 @@ import PatroniDiagnostics
 import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniPostgres
 import PatroniSupport
-import SystemPackage
 
 struct AutomaticSwitchover: Sendable {
     /// Decides when a switchover is requested.
@@ -35,7 +35,7 @@ struct AutomaticSwitchover: Sendable {
         }
     }
 
-    let dataDirectory: FilePath
+    let readSettings: @Sendable () async -> PostgresSettings
     let status: StatusHolder
     let backend: any APIBackend
     let peers: any PeerClient
@@ -62,6 +62,7 @@ struct AutomaticSwitchover: Sendable {
     private func monitorDataVolume() async {
         // A cancelled switchover restarts PostgreSQL, which might not succeed again on a full volume.
         var schedule = Schedule(retryInterval: nil)
+        let dataDirectory = await readSettings().dataDirectory
         while !Task.isCancelled {
             let snapshot = status.current
             let space = isLeader(snapshot) ? await offPool { try? FileSystemSpace.at(dataDirectory) } : nil
@@ -97,11 +98,10 @@ struct AutomaticSwitchover: Sendable {
     }
 
     /// A checkpoint on a full volume crashes PostgreSQL, so the candidate must be ready for a failover that loses nothing.
-    /// Asynchronous commits also need a clean shutdown, and so the WAL reserve on that volume.
+    /// Asynchronous commits also need a clean shutdown, and so an unused WAL reserve on that volume.
     private func successorOfFullLeader(_ snapshot: StatusSnapshot) async -> Member? {
-        let reserve = AgentFile.walReserve.path(in: dataDirectory)
-        let hasReserve = await offPool { (try? FileSystemSpace.at(reserve))?.isFull == true }
-        guard hasReserve || snapshot.settings.isSynchronous else { return nil }
+        let reserve = WALReserve(await readSettings())
+        guard await offPool({ reserve.isReleaseDue }) || snapshot.settings.isSynchronous else { return nil }
         guard let cluster = snapshot.cluster, let end = await backend.readPostgresStatus().status?.running?.position
         else { return nil }
         await time.sleep(until: time.now + .milliseconds(200))

@@ -99,7 +99,7 @@ struct PatroniProgram: Sendable {
         await agent.attach(server)
         serviceReporter?.enter(.running)
         let handover = AutomaticSwitchover(
-            dataDirectory: localConfiguration.postgres.dataDirectory, status: ports.status,
+            readSettings: { await agent.localConfiguration.postgres }, status: ports.status,
             backend: AgentBackend(agent: agent), peers: ports.peers, time: time, log: log)
         let handingOver = Task { await handover.run() }
         let testing = startService(of: agent, if: { $0.backup.shared != nil }) {

@@ -17,7 +17,8 @@ import PatroniSupport
 ///
 /// 4. There is no gap between the lease and the promises. A member refuses consent if it has requested the lock or is
 ///    being promoted. Once the lease has expired, a member could have taken over and stepped down unnoticed. Responses
-///    then count only if the primary is suspended, and every member afterwards reports no newer timeline.
+///    then count only if the primary is suspended, and every member afterwards reports no newer timeline. A member
+///    without a timeline counts only if its server has crashed, or was already stopped before the lease expired.
 ///
 /// 5. A restarted agent might have forgotten a promise. For its first `ttl`, it joins the leader race only if all other
 ///    listed members report that they are not primaries.

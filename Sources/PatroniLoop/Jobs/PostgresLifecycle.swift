@@ -118,6 +118,7 @@ final class PostgresLifecycle {
             try await stopLeaderForRestart()
         } else {
             suspension.prepareForRestart()
+            postmaster.limitArchiver(skipping: .backlog)
             try await postmaster.stop(.fast, by: nil)
         }
         // The start timeout counts from here.

@@ -70,12 +70,8 @@ final class HealthInspector {
     }
 
     private func maintainReserve(isServerRunning: Bool) async {
-        let settings = base.instance.settings
-        let reserve = WALReserve(walDirectory: ServerFiles(settings).walDirectory, size: settings.walReserveSize)
-        guard isServerRunning else {
-            guard await offPool({ reserve.releaseHalfIfVolumeIsFull() }) else { return }
-            return base.log.warning("released half of the space in \"\(reserve.path)\", because the volume is full")
-        }
+        let reserve = WALReserve(base.instance.settings)
+        guard isServerRunning else { return await reserve.releaseHalfIfVolumeIsFull(log: base.log, by: .distantFuture) }
         do throws(FileError) { try await offPool { () throws(FileError) in try reserve.maintain() } } catch {
             if exchange(&lastReserveError, with: error) != error { base.log.warning("\(error)") }
         }

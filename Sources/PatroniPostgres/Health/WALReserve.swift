@@ -1,14 +1,20 @@
 // A file that reserves space on the WAL volume, so that PostgreSQL can recover after the volume has filled up.
 
 import Glibc
+import Logging
 import PatroniConfiguration
 import PatroniPlatform
+import PatroniSupport
 import SystemPackage
 
-/// All methods block.
-struct WALReserve: Sendable {
-    let walDirectory: FilePath
-    let size: Int64
+/// The members that are not asynchronous block.
+package struct WALReserve: Sendable {
+    private let walDirectory: FilePath
+    private let size: Int64
+
+    package init(_ settings: PostgresSettings) {
+        (walDirectory, size) = (ServerFiles(settings).walDirectory, settings.walReserveSize)
+    }
 
     var path: FilePath { walDirectory.appending(AgentFile.walReserve.name) }
 
@@ -30,9 +36,14 @@ struct WALReserve: Sendable {
         if errno != 0 { throw FileError("allocate space for", path, .last) }
     }
 
-    /// Releases half of the space if the volume is full, and returns whether it did. The other half is left for the
-    /// operator, because the cause would otherwise use up all of it.
-    func releaseHalfIfVolumeIsFull() -> Bool {
-        currentSize > size / 2 && FullVolume.isFull(walDirectory) && truncate(path.string, Int(size / 2)) == 0
+    /// Whether the volume is full, and the first half of the space has not been released yet.
+    package var isReleaseDue: Bool { size > 0 && currentSize > size / 2 && FullVolume.isFull(walDirectory) }
+
+    /// The other half is left for the operator, because the cause would otherwise use up all of it.
+    func releaseHalfIfVolumeIsFull(log: Logger, by deadline: Moment) async {
+        guard size > 0,
+            await offPool(by: deadline, { isReleaseDue && truncate(path.string, Int(size / 2)) == 0 }) == true
+        else { return }
+        log.warning("released half of the space in \"\(path)\", because the volume is full")
     }
 }

@@ -21,10 +21,11 @@ package struct OfflineSettingsReader: Sendable {
     var commandLineOptions: [(name: String, value: String)] = []
 
     /// Returns the value that a setting would have after a restart, or nil if it cannot be determined (CFG-278).
-    func value(_ name: String, by deadline: Moment) async -> String? {
+    /// If `file` is given, it is read instead of postgresql.conf.
+    func value(_ name: String, in file: FilePath? = nil, by deadline: Moment) async -> String? {
         let result = try? await binaries.run(
             .postgres,
-            ["-D", files.dataDirectory.string, "-C", name, "--config-file=\(files.mainConfigurationFile)"]
+            ["-D", files.dataDirectory.string, "-C", name, "--config-file=\(file ?? files.mainConfigurationFile)"]
                 + commandLineOptions.map { "--\($0.name)=\($0.value)" },
             by: deadline)
         guard let result, result.isSuccess else { return nil }

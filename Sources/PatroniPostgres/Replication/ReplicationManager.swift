@@ -112,7 +112,8 @@ struct ReplicationManager {
             }
             return
         }
-        try await controller.stopReplicaForRestart()
+        controller.limitArchiver(skipping: .backlog)
+        try await controller.stop(.fast, by: nil)
         await slots.removeAbandonedSlots(following: upstream)
         try await controller.start(.standby(upstream), timeout: instance.settings.startTimeout)
     }

@@ -186,30 +186,35 @@ final class FormerPrimaryRecovery {
         guard await recordMinimumRecoveryPoint(end, canConnect: running.loginRefusal == nil) else { return false }
         var needsArchive = true
         if hasDiverged == nil, let own = running.timeline {
-            if let command = await overriddenRestoreCommand() {
-                let archived = await newestArchivedHistory(after: own, using: command)
-                compare(.standby(own, replayed: end), with: archived)
-                // A promotion cannot reload restore_command before PostgreSQL 14.
-                if archived == nil, running.version >= 140_000 {
-                    needsArchive = await mightArchiveContinue(own, after: end, using: command)
-                }
-            } else {
-                needsArchive = false
-            }
+            needsArchive = await examineArchive(after: end, on: own, version: running.version)
         }
         guard hasDiverged != true, base.tracker.runningPostmaster?.pid == pid else { return false }
         verified = (pid, end, needsArchive, base.time.now)
         return true
     }
 
-    /// Returns the `restore_command` that the server would have without the isolation. It can come from an included file.
+    /// Compares the WAL with the history in the archive. Returns false only if the archive is known to have no later WAL.
+    private func examineArchive(after end: LSN, on own: Timeline, version: Int) async -> Bool {
+        guard let command = await overriddenRestoreCommand() else { return true }
+        if command.isEmpty { return false }
+        var newest: (timeline: Timeline, history: TimelineHistory)?
+        defer { compare(.standby(own, replayed: end), with: newest) }
+        do throws(JobFailure) {
+            while let next = try await archivedHistory(after: newest?.timeline ?? own, using: command) { newest = next }
+        } catch { return true }
+        // A promotion cannot reload restore_command before PostgreSQL 14.
+        if newest != nil || version < 140_000 { return true }
+        return await mightArchiveContinue(own, after: end, using: command)
+    }
+
+    /// Returns the `restore_command` that the server would have without the isolation, or nil if that is unknown.
     private func overriddenRestoreCommand() async -> String? {
         if let command = try? await base.instance.server().restoreCommand { return command }
-        let query = """
-            SELECT setting FROM pg_catalog.pg_file_settings
-             WHERE pg_catalog.lower(name) = 'restore_command' AND setting <> '' ORDER BY seqno DESC LIMIT 1
-            """
-        return (try? await base.connections.statusInspector.query(query, by: base.time.now + .seconds(2)))?.first?[0]
+        let files = ServerFiles(base.instance.settings)
+        let included = base.instance.settings.customConfigurationFile ?? files.baseConfigurationFile
+        return await OfflineSettingsReader(files: files, binaries: base.instance.binaries).value(
+            "restore_command", in: files.mainConfigurationFile.removingLastComponent().pushing(included),
+            by: base.time.now + .seconds(60))
     }
 
     /// A primary cannot have archived its incomplete last segment, but this server might be a snapshot of one that has.
@@ -252,22 +257,16 @@ final class FormerPrimaryRecovery {
         return nil
     }
 
-    /// Returns the timeline that PostgreSQL would follow, if the archive has a later one than `own`.
-    private func newestArchivedHistory(after own: Timeline, using command: String) async -> (Timeline, TimelineHistory)?
+    /// Returns the timeline after `previous`, if the archive has it.
+    private func archivedHistory(after previous: Timeline, using command: String)
+        async throws(JobFailure) -> (timeline: Timeline, history: TimelineHistory)?
     {
         let data = base.instance.settings.dataDirectory
-        var newest: (timeline: Timeline, history: TimelineHistory)?
-        while true {
-            let timeline = (newest?.timeline ?? own).next
-            let text = try? await base.instance.binaries.inspectArchivedFile(
-                HistoryFile.path(of: timeline, in: data).fileName, using: command, in: data, as: .archivedHistory,
-                by: base.time.now + .seconds(60)
-            ) { try? FileReading.text($0) }
-            guard let history = text.map(TimelineHistory.init(historyFile:)), !history.rows.isEmpty else {
-                return newest
-            }
-            newest = (timeline, history)
-        }
+        let text = try await base.instance.binaries.inspectArchivedFile(
+            HistoryFile.path(of: previous.next, in: data).fileName, using: command, in: data, as: .archivedHistory,
+            by: base.time.now + .seconds(60)
+        ) { try? FileReading.text($0) }
+        return text.map(TimelineHistory.init(historyFile:)).flatMap { $0.rows.isEmpty ? nil : (previous.next, $0) }
     }
 
     /// Returns whether the minimum recovery point has reached `end`. `CHECKPOINT` advances it to the replay LSN if there is

@@ -72,30 +72,24 @@ struct PostmasterController {
     }
 
     func start(_ start: StartupRole, timeout: Duration) async throws(JobFailure) {
-        shutdown.setArchiverLimit(nil)
+        shutdown.archiverLimit = nil
         if case .standby = start { await formerPrimary.prepareReplicaStart() }
         try await launcher.start(as: start, timeout: timeout)
     }
 
     func stop(_ mode: StopMode, by deadline: Moment?) async throws(JobFailure) {
-        let wasRunning = tracker.postmaster != nil
-        try await stop(mode, by: deadline, keepingWALSendersOf: nil)
-        if wasRunning, mode != .immediate {
+        // Archiving continues after a restart, for which clients or commits might be waiting.
+        let waitsForArchive = mode != .immediate && shutdown.archiverLimit != .backlog
+        if try await stop(mode, by: deadline, keepingWALSendersOf: nil), waitsForArchive {
             await ArchiveBacklog.waitForCurrentFile(of: instance, log: log, by: deadline ?? .distantFuture)
         }
-    }
-
-    /// Commits might be waiting for this replica, and archiving continues after the restart.
-    func stopReplicaForRestart() async throws(JobFailure) {
-        limitArchiver(skipping: .backlog)
-        try await stop(.fast, by: nil, keepingWALSendersOf: nil)
     }
 
     func stopKeepingWALSenders(of members: [MemberName], requestBy requestDeadline: Moment?) async throws(JobFailure) {
         try await stop(.fast, by: nil, requestBy: requestDeadline, keepingWALSendersOf: members)
     }
 
-    nonisolated func limitArchiver(skipping limit: StopSupervision.ArchiverLimit) { shutdown.setArchiverLimit(limit) }
+    nonisolated func limitArchiver(skipping limit: StopSupervision.ArchiverLimit) { shutdown.archiverLimit = limit }
 
     func isFenced() async -> Bool { await tracker.postmaster?.isFenced(streaming: shutdown.streamingSenders) ?? false }
 
@@ -139,32 +133,27 @@ struct PostmasterController {
         if let postmaster = tracker.runningPostmaster { await senders.terminate(of: members, in: postmaster) }
     }
 
-    /// Without free space, the shutdown checkpoint crashes PostgreSQL before the replicas have received the last commits.
-    private func releaseReserveIfVolumeIsFull() async {
-        let settings = instance.settings
-        let reserve = WALReserve(walDirectory: ServerFiles(settings).walDirectory, size: settings.walReserveSize)
-        guard reserve.size > 0,
-            await offPool(by: time.now + .milliseconds(200), time: time, { reserve.releaseHalfIfVolumeIsFull() })
-                == true
-        else { return }
-        log.warning("released half of the space in \"\(reserve.path)\" for the shutdown, because the volume is full")
-    }
-
-    private func stop(
+    /// Returns whether the server was running.
+    @discardableResult private func stop(
         _ mode: StopMode, by deadline: Moment?, requestBy requestDeadline: Moment? = nil,
         keepingWALSendersOf members: [MemberName]?,
         drainsConsumers: Bool = false
     )
-        async throws(JobFailure)
+        async throws(JobFailure) -> Bool
     {
-        defer { shutdown.setArchiverLimit(nil) }
+        defer { shutdown.archiverLimit = nil }
         await adoptRunningServer(by: time.now + .seconds(2))
         guard let postmaster = tracker.postmaster else {
             if let error = tracker.postmasterLookupError { throw JobFailure("could not stop PostgreSQL: \(error)") }
-            return
+            return false
         }
-        if mode != .immediate { await scripts.runBeforeStop(stopDeadline: requestDeadline ?? deadline) }
-        if mode != .immediate { await releaseReserveIfVolumeIsFull() }
+        if mode != .immediate {
+            let end = requestDeadline ?? deadline
+            await scripts.runBeforeStop(stopDeadline: end)
+            // Without free space, the shutdown checkpoint crashes PostgreSQL before the replicas have the last commits.
+            let limit: Duration = end == nil ? .seconds(60) : .milliseconds(200)
+            await WALReserve(instance.settings).releaseHalfIfVolumeIsFull(log: log, by: time.now + limit)
+        }
         var consumers: ShutdownSupervisor.Consumers?
         if let members {
             // If this cluster is becoming a standby cluster, a physical client can be the next primary.
@@ -181,6 +170,7 @@ struct PostmasterController {
         try await shutdown.shutDown(postmaster, mode, by: deadline, consumers: consumers)
         tracker.recordStop()
         writer.forgetWrittenRecoverySettings()
+        return true
     }
 
     func promote(

@@ -25,7 +25,7 @@ final class ShutdownSupervisor {
     private var fencedServer: Postmaster?
     /// The senders of the consumers for which a running shutdown might be waiting.
     private(set) var streamingSenders: Set<Int32> = []
-    private nonisolated let archiverLimit = Mutex<StopSupervision.ArchiverLimit?>(nil)
+    private nonisolated let storedArchiverLimit = Mutex<StopSupervision.ArchiverLimit?>(nil)
 
     private let instance: LocalInstance
     private let time: any TimeSource
@@ -57,7 +57,10 @@ final class ShutdownSupervisor {
     }
 
     /// Implements ``PostmasterControl/limitArchiver(skipping:)``.
-    nonisolated func setArchiverLimit(_ limit: StopSupervision.ArchiverLimit?) { archiverLimit.withLock { $0 = limit } }
+    nonisolated var archiverLimit: StopSupervision.ArchiverLimit? {
+        get { storedArchiverLimit.withLock { $0 } }
+        set { storedArchiverLimit.withLock { $0 = newValue } }
+    }
 
     /// Implements ``PostmasterControl/suspendSessions()``.
     func suspendSessions(of server: Postmaster) async -> Bool {
@@ -167,7 +170,7 @@ final class ShutdownSupervisor {
     /// After a handover, the server starts as a replica, and only the agent can archive the backlog. It cannot call an
     /// `archive_library`, so PostgreSQL then has to finish.
     private func effectiveArchiverLimit(isHandover: Bool) async -> StopSupervision.ArchiverLimit? {
-        let limit = archiverLimit.withLock { $0 }
+        let limit = archiverLimit
         guard limit == .backlog, isHandover else { return limit }
         let reader = OfflineSettingsReader(files: ServerFiles(instance.settings), binaries: instance.binaries)
         return await reader.archiveCommand(by: time.now + .seconds(2)) == nil ? .stalledFile : .backlog

@@ -1,0 +1,71 @@
+// A real former primary whose archive is slow, or is configured outside the agent.
+
+import Glibc
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+import SystemPackage
+import TestSupport
+import Testing
+
+@testable import PatroniPostgres
+
+extension FormerPrimaryTests {
+    @Test(arguments: [true, false])
+    func `a restore_command in an included file is used before an election`(canLogIn: Bool) async throws {
+        try await withFailover(losesCommit: false) {
+            $0.recoveryConfiguration["restore_command"] = nil
+        } _: { crashed, leader in
+            let included = crashed.server.files.baseConfigurationFile
+            let line = "restore_command = 'cp \(leader.server.files.walDirectory)/%f %p'\n"
+            try AtomicFile.write(included, FileReading.text(included) + line)
+            crashed.takeOwnership(of: [included.fileName])
+            try await startAsReplica(crashed.database { if !canLogIn { $0.superuser.username = "unknown" } })
+            try await eventually("the new timeline") { (try? await crashed.value("SELECT id FROM later")) == "1" }
+        }
+    }
+
+    @Test func `a failed lookup in the archive is not followed by a second one`() async throws {
+        try await withFailover(losesCommit: false) { _ in
+        } _: { crashed, _ in
+            let server = try await crashed.database {
+                $0.recoveryConfiguration["restore_command"] = "echo %f >> ../requests; exit 255"
+            }.server
+            try await server.postmaster.start(.standby(.nobody), timeout: .seconds(100))
+            try await eventually("the decision to restart") {
+                _ = await server.monitor.observe(leaderTimeline: nil, by: soon())
+                return await server.replication.compareRecoverySettings(with: .nobody, by: soon()) == .endsIsolation
+            }
+            #expect(try FileReading.text(FilePath(crashed.directory + "/requests")) == "00000003.history\n")
+        }
+    }
+
+    @Test(arguments: [true, false])
+    func `a stop waits for the file being archived, unless a start follows`(isRestart: Bool) async throws {
+        let member = try TestMember("crashed") {
+            $0.parameters["archive_mode"] = "on"
+            $0.parameters["archive_command"] =
+                "test -e ../open && cp %p ../begun && while test -e ../open; do sleep 0.1; done; test -e ../begun"
+        }
+        try await withMembers(member) {
+            let directory = FilePath(member.directory)
+            try await member.bootstrap()
+            try await member.value("SELECT pg_create_restore_point('a'), pg_switch_wal()")
+            try await member.crash()
+            try await startAsReplica(member.database())
+            try AtomicFile.write(directory.appending("open"), "")
+            try await eventually("the copy") { FileReading.exists(directory.appending("begun")) }
+
+            let postmaster = try await member.database(adoptsServer: isRestart).server.postmaster
+            if isRestart { postmaster.limitArchiver(skipping: .backlog) }
+            let stopped = PendingValue<Bool>()
+            Task { stopped.resolve((try? await postmaster.stop(.fast, by: nil)) != nil) }
+            #expect(await stopped.value(by: soon(isRestart ? 30 : 5), time: time) == (isRestart ? true : nil))
+            try DurableFile.remove(directory.appending("open"))
+            #expect(await stopped.value(by: soon(30), time: time) == true)
+        }
+    }
+}
