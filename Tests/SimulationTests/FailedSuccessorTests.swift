@@ -9,7 +9,7 @@ import Testing
 
 @Suite("Failed successors", .fewAtATime) struct FailedSuccessorTests {
     /// Returns the number of promotions in a cluster whose preferred standby crashes at `event`.
-    private func promotions(mode: JSON, failingAt event: TriggerEvent, _ change: (inout SimulationPlan) -> Void) async
+    private func promotions(mode: JSON, failingAt event: TriggerEvent?, _ change: (inout SimulationPlan) -> Void) async
         -> Int
     {
         var plan = SimulationPlan(seed: 1, mode: .noFaults)
@@ -35,6 +35,20 @@ import Testing
             $0.faults.append(PlannedFault(fault: .nodeCrash(0), start: .seconds(60), duration: .seconds(10)))
         }
         #expect(count == 1)
+    }
+
+    /// Beta leads after the switchover, and is the first to return from an outage of all nodes.
+    @Test(arguments: [true, "quorum"] as [JSON])
+    func `in strict mode, the others elect a leader if the leader has returned alone and failed again`(mode: JSON) async {
+        let count = await promotions(mode: mode, failingAt: nil) {
+            $0.dynamicConfiguration["synchronous_mode_strict"] = true
+            $0.commands = [PlannedCommand(command: .switchover(to: 1), at: .seconds(40))]
+            $0.totalDuration = .seconds(400)
+            $0.faults = [(0, 80, 170), (2, 80, 170), (1, 80, 40), (1, 200, 3600)].map {
+                PlannedFault(fault: .nodeCrash($0), start: .seconds($1), duration: .seconds($2))
+            }
+        }
+        #expect(count == 3)
     }
 
     @Test func `the others elect a leader if the candidate of a switchover fails during its promotion`() async {

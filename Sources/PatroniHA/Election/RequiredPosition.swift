@@ -20,6 +20,7 @@ struct RequiredPosition: Sendable, Hashable {
     var requiresKnownTimeline: Bool
     /// A member writes its name to `/sync` before its promotion, so that key can be newer than `/history` and `/status`.
     private let sync: SyncState
+    private let isQuorumMode: Bool
     /// The last LSN that a leader has reported.
     var leaderLSN: LSN
     let maximumLag: ByteCount
@@ -35,6 +36,7 @@ struct RequiredPosition: Sendable, Hashable {
         replacedData = comparesTimelines ? [ReplacedData(in: cluster)].compactMap(\.self) : []
         recordedTimeline = cluster.timeline ?? Timeline(1)
         sync = settings.isSynchronous ? cluster.sync : .none
+        isQuorumMode = settings.synchronousMode == .quorum
         newestKnownTimeline = sync.isEmpty ? nil : cluster.newestTimeline
         timelineOfFailedLeader = cluster.leaderName == sync.leader ? nil : newestKnownTimeline
         allowsOlderTimeline = settings.allowsOlderTimeline
@@ -64,9 +66,15 @@ struct RequiredPosition: Sendable, Hashable {
         usesFallback && sync.fallback?.formerLeader.matches(candidate.name) == true && !candidate.isUnconfirmedClone
     }
 
+    /// Whether a promotion can have kept the candidate in `/sync` although it has not followed the new timeline.
+    private func isRetainedVoter(_ candidate: Candidate) -> Bool {
+        isFormerLeaderInFallback(candidate)
+            || isQuorumMode && !usesFallback && sync.hasStandby(candidate.name) && !candidate.isUnconfirmedClone
+    }
+
     /// Whether the candidate's promotion would abandon the timeline of the leader in `/sync`.
     func abandonsRecordedTimeline(_ candidate: Candidate) -> Bool {
-        isFormerLeaderInFallback(candidate) && timeline(of: candidate) < recordedTimeline
+        isRetainedVoter(candidate) && timeline(of: candidate) < recordedTimeline
     }
 
     /// Returns a reason if a restore or a major upgrade has replaced the candidate's data.
@@ -107,7 +115,7 @@ struct RequiredPosition: Sendable, Hashable {
             return .olderTimeline(own: own, recorded: recorded)
         }
         // The votes prove that no commit was acknowledged on the later timeline.
-        if isFormerLeaderInFallback(candidate), !requiresKnownTimeline, !requiresFinalWAL { return nil }
+        if isRetainedVoter(candidate), !requiresKnownTimeline, !requiresFinalWAL { return nil }
         guard recordedTimeline > Timeline(1), !isLeaderInSyncKey(candidate) else { return nil }
         let isRefused =
             candidate.timeline == nil

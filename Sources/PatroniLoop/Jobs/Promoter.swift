@@ -162,7 +162,7 @@ final class Promoter {
         if let obstacle = await revokeFormerSuccessors(in: state) { return obstacle }
         syncPlanner.resetForPromotion()
         let sync = (lease.current.raceSnapshot?.syncAtRace ?? cluster.current?.sync ?? .none).safeToPublish(
-            isFirstCommitSynchronous: syncPlanner.hasStandbyNamesForPromotion)
+            isFirstCommitSynchronous: syncPlanner.isFirstCommitSynchronous)
         return .noInterveningLeader(
             Promotion.SynchronousReplicationInputs(
                 me: me, site: config.local.site, members: state?.members ?? [], settings: settings, sync: sync,

@@ -71,7 +71,8 @@ final class LeaderLockClient {
         let takeover =
             kind == .takeOver
             ? Takeover(
-                cluster.current, me: me, settings: settings, hasStandbyNames: syncPlanner.hasStandbyNamesForPromotion)
+                cluster.current, me: me, settings: settings,
+                isFirstCommitSynchronous: syncPlanner.isFirstCommitSynchronous)
             : nil
         if let takeover {
             let leader = cluster.current?.leader?.name.text ?? "None"

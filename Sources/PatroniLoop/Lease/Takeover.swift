@@ -13,9 +13,8 @@ enum Takeover: Sendable {
     case viaSyncKey(SyncState, sealed: SyncState, version: KeyVersion)
     case viaSuccessorsKey(TakeoverList, leader: MemberName, version: KeyVersion)
 
-    /// Returns nil if the DCS has no takeover list (`/sync` or `successors`) to replace. `hasStandbyNames` is true if
-    /// this standby has already set `synchronous_standby_names`.
-    init?(_ cluster: Cluster?, me: MemberName, settings: ClusterSettings, hasStandbyNames: Bool) {
+    /// Returns nil if the DCS has no takeover list (`/sync` or `successors`) to replace.
+    init?(_ cluster: Cluster?, me: MemberName, settings: ClusterSettings, isFirstCommitSynchronous: Bool) {
         guard let cluster, let version = cluster.takeoverList(settings).version else { return nil }
         if settings.takeoverListKey == .successors {
             guard let leader = cluster.leader else { return nil }
@@ -25,7 +24,7 @@ enum Takeover: Sendable {
             self = .viaSyncKey(cluster.sync.unversioned, sealed: cluster.sync, version: version)
         } else {
             let old = cluster.syncStateReducedToSealedStandbys(and: me)
-            let sealed = old.safeToPublish(isFirstCommitSynchronous: hasStandbyNames)
+            let sealed = old.safeToPublish(isFirstCommitSynchronous: isFirstCommitSynchronous)
             let terms = Promotion.SynchronousReplicationInputs(
                 me: me, site: cluster.member(me)?.site, members: cluster.members, settings: settings, sync: sealed,
                 supportsQuorumCommit: true)

@@ -39,8 +39,9 @@ final class SyncPlanner {
     var keepsFallback: Bool { plan.keepsFallback }
     /// See ``SynchronousReplication/lacksRequiredStandby``.
     var lacksRequiredStandby: Bool { plan.lacksRequiredStandby }
-    /// Whether this standby has set the `synchronous_standby_names` that it needs after a promotion.
-    var hasStandbyNamesForPromotion: Bool { plan.isPreparedForPromotion }
+    /// Whether the first commit after a promotion is certain to wait for a standby. In strict mode, the promotion waits until
+    /// that is verified. Otherwise this standby must have set `synchronous_standby_names` beforehand.
+    var isFirstCommitSynchronous: Bool { plan.isPreparedForPromotion || settings.isSynchronousModeStrict }
 
     /// Returns the next step towards the desired synchronous replication state. Also logs a warning when a standby
     /// stalls, or when another client starts streaming under a standby's name.

@@ -56,7 +56,7 @@ import Testing
         #expect(await loop.leadership.syncReplication.reconcile(until: rig.time.now + .seconds(2)) == nil)
         #expect(
             await node.server.synchronousNames == .managedByAgent(SynchronousNames.any(1, of: ["gamma"]).settingValue))
-        #expect(loop.state.syncPlanner.hasStandbyNamesForPromotion)
+        #expect(loop.state.syncPlanner.isFirstCommitSynchronous)
         await node.store.close()
     }
 

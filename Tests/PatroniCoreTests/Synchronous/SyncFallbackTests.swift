@@ -61,6 +61,18 @@ import Testing
         ).syncValueToWrite
     }
 
+    @Test func `quorum voters that have not followed the last promotion elect a leader`() {
+        let sync = SyncState(leader: "beta", quorum: 1, standbys: ["alpha", "gamma"])
+        let alpha = replica("alpha", at: 200)
+        #expect(winner(by: sync, hasHistory: true, among: alpha, replica("gamma", at: 100)) == "alpha")
+        #expect(winner(by: sync, hasHistory: true, among: alpha) == nil)
+        for received in [2, nil] as [UInt32?] {
+            let gamma = replica("gamma", at: 100, received: received)
+            #expect(winner(by: sync, hasHistory: true, among: alpha, gamma) != "alpha")
+        }
+        #expect(winner(by: SyncState(leader: "beta", standbys: ["alpha"]), .on, hasHistory: true, among: alpha) == nil)
+    }
+
     @Test func `a timeline that was only reserved disqualifies nobody`() {
         let sync = valueWritten(after: Self.old)
         #expect(winner(by: sync, among: replica("alpha", at: 200), replica("gamma", at: 100)) == "alpha")
