@@ -210,6 +210,18 @@ import Testing
         }
     }
 
+    @Test func `the restart that ends an isolation runs no callback`() async throws {
+        let rig = try await Rig()
+        let (alpha, beta) = (try await rig.member("alpha"), try await rig.member("beta"))
+        await alpha.server.place(.primary, control: .inProduction)
+        await beta.server.trouble { $0.isIsolated = true }
+        try await rig.running(alpha, beta) {
+            try await rig.settled(alpha, beta)
+            try await rig.eventually("the start callback") { !beta.callbacks.heard.isEmpty }
+            #expect(beta.callbacks.heard == ["on_start replica"])
+        }
+    }
+
     @Test func `in maintenance mode nothing is restarted, afterwards it is`() async throws {
         let rig = try await Rig()
         let (alpha, beta) = (try await rig.member("alpha"), try await rig.member("beta"))

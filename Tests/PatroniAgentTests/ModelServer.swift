@@ -44,6 +44,8 @@ struct Troubles: Sendable {
     /// A fast stop doesn't end.
     var fastStopHangs = false
     var rejectsConnections = false
+    /// The server is starting until it is restarted, as a former primary is.
+    var isIsolated = false
     var checkpointHangs = false
     /// It is told, and not through when the time is up; nor does the server end by itself.
     var promotionHangs = false
@@ -165,7 +167,7 @@ actor ModelServer: AllServerCapabilities {
         get async {
             switch kind {
             case .stopped: return .stopped
-            case _ where troubles.rejectsConnections: return .starting
+            case _ where troubles.rejectsConnections || troubles.isIsolated: return .starting
             case .primary:
                 return .running(
                     RunningServer(
@@ -297,11 +299,13 @@ actor ModelServer: AllServerCapabilities {
     }
     func rewind(from leader: Member) async -> RewindOutcome { .rewound }
     func compareRecoverySettings(with upstream: Upstream, by deadline: Moment) async -> RecoverySettingsStatus {
+        if troubles.isIsolated { return .endsIsolation }
         if case .remote = upstream { return followsRemote ? .upToDate : .needsReload }
         return upstream.member?.name == self.upstream && !followsRemote ? .upToDate : .needsReload
     }
     func configuredUpstream() async -> Upstream { Upstream(member: upstream.map(Member.init(name:))) }
     func follow(_ upstream: Upstream, restart: Bool) async throws(JobFailure) {
+        if restart { troubles.isIsolated = false }
         self.upstream = upstream.member?.name
         if case .remote = upstream { followsRemote = true } else { followsRemote = false }
     }

@@ -28,18 +28,17 @@ extension FormerPrimaryTests {
         }
     }
 
-    @Test func `a failed lookup in the archive is not followed by a second one`() async throws {
+    @Test(arguments: [1, 255])
+    func `an empty or failing archive causes no second replay`(status: Int) async throws {
         try await withFailover(losesCommit: false) { _ in
         } _: { crashed, _ in
-            let server = try await crashed.database {
-                $0.recoveryConfiguration["restore_command"] = "echo %f >> ../requests; exit 255"
-            }.server
-            try await server.postmaster.start(.standby(.nobody), timeout: .seconds(100))
-            try await eventually("the decision to restart") {
-                _ = await server.monitor.observe(leaderTimeline: nil, by: soon())
-                return await server.replication.compareRecoverySettings(with: .nobody, by: soon()) == .endsIsolation
+            let database = try await crashed.database {
+                $0.recoveryConfiguration["restore_command"] = .string("exit \(status)")
             }
-            #expect(try FileReading.text(FilePath(crashed.directory + "/requests")) == "00000003.history\n")
+            try await database.server.postmaster.start(.standby(.nobody), timeout: .seconds(100))
+            try await eventually("the end of the start") {
+                await database.server.monitor.observe(leaderTimeline: nil, by: soon()).status.running != nil
+            }
         }
     }
 

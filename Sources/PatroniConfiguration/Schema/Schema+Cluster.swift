@@ -206,7 +206,8 @@ extension Schema {
             "check_timeline", .boolean, false,
             """
             Excludes members on an older or unknown timeline from both failover and switchover. If the setting is \
-            absent, automatic failover still never promotes a member on an older timeline. If it is explicitly false, such a \
+            absent, automatic failover still never promotes a member on an older timeline, unless it provably has every \
+            synchronous commit. If it is explicitly false, such a \
             member is promoted when no member on the current timeline can be, which can lose commits.
             """
         ),

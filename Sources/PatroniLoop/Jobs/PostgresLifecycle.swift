@@ -160,14 +160,13 @@ final class PostgresLifecycle {
 
     /// Changes the upstream server. The role is unchanged, so the reload or restart callback runs (HA-305, HA-306).
     func follow(_ target: FollowTarget, restart: Bool) async throws(JobFailure) {
+        // Another callback would terminate the one that the start is still running.
+        let continuesStart = restart && postgres.status == .starting
         try await replication.follow(cluster.upstream(for: target, settings), restart: restart)
         walReceiver.recordUpstreamChange()
-        if restart {
-            divergence.recordServerStart()
-            await callbacks.didRestart(as: ruleState.role)
-        } else {
-            await callbacks.didReload(as: ruleState.role)
-        }
+        guard restart else { return await callbacks.didReload(as: standbyRole) }
+        divergence.recordServerStart()
+        if !continuesStart { await callbacks.didRestart(as: standbyRole) }
     }
 
     /// Copies logical slots from the leader, which requires a restart.

@@ -185,26 +185,22 @@ final class FormerPrimaryRecovery {
         }
         guard await recordMinimumRecoveryPoint(end, canConnect: running.loginRefusal == nil) else { return false }
         var needsArchive = true
-        if hasDiverged == nil, let own = running.timeline {
-            needsArchive = await examineArchive(after: end, on: own, version: running.version)
-        }
+        if hasDiverged == nil, let own = running.timeline { needsArchive = await examineArchive(after: end, on: own) }
         guard hasDiverged != true, base.tracker.runningPostmaster?.pid == pid else { return false }
         verified = (pid, end, needsArchive, base.time.now)
         return true
     }
 
-    /// Compares the WAL with the history in the archive. Returns false only if the archive is known to have no later WAL.
-    private func examineArchive(after end: LSN, on own: Timeline, version: Int) async -> Bool {
-        guard let command = await overriddenRestoreCommand() else { return true }
-        if command.isEmpty { return false }
+    /// Compares the WAL with the history in the archive, and returns whether later WAL was found there. A failed lookup is
+    /// repeated at the next poll, because a restart would depend on the same archive for every segment.
+    private func examineArchive(after end: LSN, on own: Timeline) async -> Bool {
+        guard let command = await overriddenRestoreCommand(), !command.isEmpty else { return false }
         var newest: (timeline: Timeline, history: TimelineHistory)?
         defer { compare(.standby(own, replayed: end), with: newest) }
         do throws(JobFailure) {
             while let next = try await archivedHistory(after: newest?.timeline ?? own, using: command) { newest = next }
-        } catch { return true }
-        // A promotion cannot reload restore_command before PostgreSQL 14.
-        if newest != nil || version < 140_000 { return true }
-        return await mightArchiveContinue(own, after: end, using: command)
+        } catch { return newest != nil }
+        return newest != nil ? true : await isSegmentArchived(at: end, on: own, using: command)
     }
 
     /// Returns the `restore_command` that the server would have without the isolation, or nil if that is unknown.
@@ -218,14 +214,14 @@ final class FormerPrimaryRecovery {
     }
 
     /// A primary cannot have archived its incomplete last segment, but this server might be a snapshot of one that has.
-    private func mightArchiveContinue(_ own: Timeline, after end: LSN, using command: String) async -> Bool {
+    private func isSegmentArchived(at end: LSN, on own: Timeline, using command: String) async -> Bool {
         let files = ServerFiles(base.instance.settings)
         guard let size = await offPool({ try? WALDirectory(files.walDirectory, timelines: [own]).segmentSize }) else {
-            return true
+            return false
         }
         return await base.instance.binaries.isArchived(
             WALRange(start: end, count: 1).segmentFileName(on: own, segmentSize: size), using: command,
-            in: files.dataDirectory, as: .archivedHistory, by: base.time.now + .seconds(60)) != false
+            in: files.dataDirectory, as: .archivedHistory, by: base.time.now + .seconds(60)) == true
     }
 
     private func compare(_ local: LocalWALEnd, with archived: (timeline: Timeline, history: TimelineHistory)?) {
