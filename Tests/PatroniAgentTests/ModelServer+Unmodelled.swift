@@ -21,7 +21,6 @@ extension ModelServer {
     func stopWALReceiver(by deadline: Moment) async throws(JobFailure) { try await follow(.nobody, restart: false) }
     func checkLiveness(by deadline: Moment) async -> PrimaryLiveness { .noSignOfLife }
     func parameter(_ name: String, by deadline: Moment) async -> ParameterReading? { nil }
-    func isStorageWritable(by deadline: Moment) async -> Bool { true }
     func restartWALReceiver() async -> Bool { false }
     func isShuttingDown() async -> Bool { false }
     func isShutdownWaitingForSessions(ignoringWALSenders: Bool) async -> Bool { false }

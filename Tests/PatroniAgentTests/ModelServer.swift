@@ -46,6 +46,7 @@ struct Troubles: Sendable {
     var rejectsConnections = false
     /// The server is starting until it is restarted, as a former primary is.
     var isIsolated = false
+    var storageStalls = false
     var checkpointHangs = false
     /// It is told, and not through when the time is up; nor does the server end by itself.
     var promotionHangs = false
@@ -319,6 +320,7 @@ actor ModelServer: AllServerCapabilities {
     func isArchiving(by deadline: Moment) async -> Bool { troubles.archives }
     func canSkipTimelines(by deadline: Moment) async -> Bool { troubles.archives }
     func streamingReplicaNames(by deadline: Moment) async -> [String] { [] }
+    func isStorageWritable(by deadline: Moment) async -> Bool { !troubles.storageStalls }
     func isArchiveResponsive(by deadline: Moment) async -> Bool { true }
     func switchWALSegment(by deadline: Moment) async {}
     func archiveShutdownSegment(by deadline: Moment) async throws(JobFailure) { did.append("archive") }

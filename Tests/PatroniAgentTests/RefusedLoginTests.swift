@@ -90,6 +90,7 @@ import Testing
         #expect(cause(.tooManyConnections) == .connectionLimit)
         #expect(cause(.rejectedByServer(sqlState: "3D000")) == .other)
         #expect(cause(.rejectedByServer(sqlState: "58030")) == nil, "its disk is broken")
+        #expect(cause(.other, "SSL error: certificate verify failed") == .other)
         #expect(cause(.timedOut) == nil)
         #expect(cause(.startingOrStopping) == nil)
         #expect(LoginRefusal(.timedOut("SELECT 1")) == nil)

@@ -45,15 +45,17 @@ import Testing
         return pid
     }
 
-    @Test func `commits that are acknowledged during a hung flush are detected`() async throws {
+    @Test(arguments: [true, false])
+    func `commits that are acknowledged during a hung flush are detected`(beganEarlier: Bool) async throws {
         try await withServer { server in
             _ = try await server.start([("fsync", "on"), ("autovacuum", "off")])
             let (inspector, client) = (ServerInspector(server.settings, .heartbeat), try await connect(server))
+            if beganEarlier { try await client.execute("BEGIN; SELECT txid_current()", by: soon()) }
             let holder = try await blockFlushes(server)
             defer { kill(holder, SIGCONT) }
             let flushed = try await inspector.synchronousStatus(by: soon()).endOfWAL
             #expect(await !inspector.hasCommitted(sinceFlushOf: flushed, by: soon()))
-            try await client.execute("SET synchronous_commit = off; INSERT INTO public.t SELECT", by: soon())
+            try await client.execute("SET synchronous_commit = off; INSERT INTO public.t SELECT; COMMIT", by: soon())
             #expect(await inspector.hasCommitted(sinceFlushOf: flushed, by: soon()))
         }
     }

@@ -34,7 +34,7 @@ struct Candidate: Sendable, Hashable {
     var isPromotable: Bool
     var canBeSynchronous: Bool
     var replicatesFrom: MemberName?
-    /// Whether the member had stopped streaming before the leader became unreachable.
+    /// Whether the member is not streaming. If the leader is unreachable, this is the state before that.
     var wasDisconnected: Bool
     /// Whether the member held the leader lock last.
     var isFormerLeader = false
@@ -83,7 +83,9 @@ struct Candidate: Sendable, Hashable {
         isReturningLeader = response?.isRecoveringAsLeader == true && !isUnconfirmedClone && !hasWatchdogFailed
         canBeSynchronous = tags.canBeSynchronous && !tags.isArchiveOnly
         replicatesFrom = tags.replicateFrom
-        wasDisconnected = member?.sealedFailoverStatus?.wasDisconnected == true
+        let report = member?.sealedFailoverStatus
+        wasDisconnected =
+            report?.unreachableLeader == nil ? member?.replicationState != "streaming" : report?.wasDisconnected == true
         isPromotable = (tags.isEligibleForPromotion || isReturningLeader) && !hasWatchdogFailed
         // The member key outlasts an agent that is stalled by its recovery.
         isStarting = server.position == nil && (isReturningLeader || (response?.state ?? member?.state) == .starting)

@@ -42,7 +42,8 @@ struct ServiceLayer {
             postmaster: ports.server.postmaster, archiver: ports.server.archiver, time: ports.time)
         factFetcher = FactFetcher(
             config: state.config, cluster: state.cluster, leaderMonitor: status.leaderMonitor,
-            failsafeService: leadership.failsafeService, peers: ports.peers, monitor: ports.server.monitor,
+            failsafeService: leadership.failsafeService, board: status.statusBoard, peers: ports.peers,
+            monitor: ports.server.monitor,
             replication: ports.server.replication, time: ports.time)
         stalledShutdown = StalledShutdownMonitor(
             config: state.config, cluster: state.cluster, postgres: state.postgres,

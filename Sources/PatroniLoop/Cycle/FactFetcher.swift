@@ -7,10 +7,14 @@ import PatroniPorts
 import PatroniSupport
 
 final class FactFetcher {
+    /// When each replica last failed its test write.
+    private var lastStalls: [MemberName: Moment] = [:]
+
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
     private let leaderMonitor: LeaderMonitor
     private let failsafeService: FailsafeService
+    private let board: StatusBoard
     private let peers: any PeerClient
     private let monitor: any ServerMonitoring
     private let replication: any ReplicationControl
@@ -18,13 +22,14 @@ final class FactFetcher {
 
     init(
         config: ActiveConfiguration, cluster: ClusterCache, leaderMonitor: LeaderMonitor,
-        failsafeService: FailsafeService, peers: any PeerClient, monitor: any ServerMonitoring,
+        failsafeService: FailsafeService, board: StatusBoard, peers: any PeerClient, monitor: any ServerMonitoring,
         replication: any ReplicationControl, time: any TimeSource
     ) {
         self.config = config
         self.cluster = cluster
         self.leaderMonitor = leaderMonitor
         self.failsafeService = failsafeService
+        self.board = board
         self.peers = peers
         self.monitor = monitor
         self.replication = replication
@@ -62,11 +67,16 @@ final class FactFetcher {
         }
     }
 
-    func storage(of names: [MemberName]) async -> [MemberName: Bool] {
+    /// Omits a replica whose storage works, unless it has worked for `ttl` and the DCS accepts writes. Shared storage can
+    /// return to one member after another, and a full DCS renews a lock but grants no new one.
+    func storage(of names: [MemberName], isolation: isolated any Actor = #isolation) async -> [MemberName: Bool] {
         let (peers, deadline) = (peers, now + .seconds(2))
-        return await names.compactMap(cluster.lastKnownMember).queryAll {
+        let results = await names.compactMap(cluster.lastKnownMember).queryAll {
             await peers.probe(.storage, on: $0, by: deadline)?.isStorageWritable
         }.compactMapValues(\.self)
+        lastStalls = lastStalls.filter { now - $0.value < settings.ttl }
+        for (name, isWritable) in results where !isWritable { lastStalls[name] = now }
+        return results.filter { !$0.value || lastStalls[$0.key] == nil && board.dcsWriteError == nil }
     }
 
     func peerStatuses() async -> [PeerStatus] {

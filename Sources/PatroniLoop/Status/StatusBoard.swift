@@ -13,7 +13,7 @@ final class StatusBoard {
     private var sealedFailoverCounts = StatusSnapshot.SealedFailoverCounts()
     /// The most recent WAL that this member had to discard.
     private(set) var lostWAL: DivergedWAL?
-    private var dcsWriteError: DCSError?
+    private(set) var dcsWriteError: DCSError?
     private var cancelledSwitchover: CancelledSwitchover?
     private var lastChange: (state: MemberState, role: MemberRole, awaitsPromotion: Bool, at: Moment)?
 

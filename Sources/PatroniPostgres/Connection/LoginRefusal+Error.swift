@@ -14,7 +14,9 @@ extension LoginRefusal {
         case .tooManyConnections: self.init(.connectionLimit, message)
         case .noServerListening: self.init(.notListeningAtAgentAddress, message)
         case .rejectedByServer(let state) where !Self.isStorageFailure(state): self.init(.other, message)
-        case .rejectedByServer, .startingOrStopping, .timedOut, .other: return nil
+        // An error of libpq, such as a failed TLS verification, is no evidence against the server.
+        case .other: self.init(.other, message)
+        case .rejectedByServer, .startingOrStopping, .timedOut: return nil
         }
     }
 

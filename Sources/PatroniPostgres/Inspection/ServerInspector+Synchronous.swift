@@ -15,7 +15,7 @@ extension ServerInspector {
         "patroni_synchronous",
         """
         SELECT current_setting('synchronous_standby_names') AS names, current_setting('synchronous_commit') AS level,
-         flushed AS position, txid_snapshot_xmax(txid_current_snapshot()) AS next_xid, sender.*
+         flushed AS position, txid_current_snapshot() AS snapshot, sender.*
         FROM pg_current_wal_flush_lsn() AS flushed LEFT JOIN LATERAL (
          SELECT w.pid, a.backend_start, a.application_name, w.state, w.sync_state, w.sent_lsn, w.write_lsn, w.flush_lsn, w.replay_lsn,
           (SELECT slot_name FROM pg_get_replication_slots() WHERE active_pid = w.pid LIMIT 1) AS slot,
@@ -27,8 +27,9 @@ extension ServerInspector {
     /// Returns the state of synchronous replication. Throws on a replica.
     func synchronousStatus(by deadline: Moment) async throws(SQLError) -> SynchronousStatus {
         let rows = try await query(Self.synchronousQuery, by: deadline)
-        if let flushed = rows.first?.lsn("position"), flushed != lastFlush?.lsn, let xid = rows.first?["next_xid"] {
-            lastFlush = (flushed, xid)
+        if let flushed = rows.first?.lsn("position"), flushed != lastFlush?.lsn, let snapshot = rows.first?["snapshot"]
+        {
+            lastFlush = (flushed, snapshot)
         }
         return SynchronousStatus(
             standbyNames: rows.first?["names"] ?? "", synchronousCommitLevel: rows.first?["level"] ?? "on",
@@ -43,10 +44,11 @@ extension ServerInspector {
     func hasCommitted(sinceFlushOf flushed: LSN, by deadline: Moment) async -> Bool {
         guard let lastFlush, lastFlush.lsn == flushed else { return false }
         let sql = """
-            SELECT 1 FROM (SELECT generate_series($1::bigint, txid_snapshot_xmax(txid_current_snapshot()) - 1)) AS s (xid)
+            SELECT 1 FROM (SELECT txid_snapshot_xip($1::txid_snapshot) UNION ALL
+             SELECT generate_series(txid_snapshot_xmax($1), txid_snapshot_xmax(txid_current_snapshot()) - 1)) AS s (xid)
             WHERE txid_status(xid) = 'committed' LIMIT 1
             """
-        return (try? await query(sql, [lastFlush.nextXID], by: deadline))?.isEmpty == false
+        return (try? await query(sql, [lastFlush.snapshot], by: deadline))?.isEmpty == false
     }
 }
 

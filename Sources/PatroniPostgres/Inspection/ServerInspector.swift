@@ -20,8 +20,8 @@ package actor ServerInspector {
     private var stallDetector = FlushStallDetector()
     /// How long a primary's WAL has been waiting to be flushed.
     private var walFlushStallDuration: Duration?
-    /// The primary's flush LSN, and the first transaction that had not ended when that LSN was first seen.
-    var lastFlush: (lsn: LSN, nextXID: String)?
+    /// The primary's flush LSN, and the snapshot in which that LSN was first seen.
+    var lastFlush: (lsn: LSN, snapshot: String)?
     /// Whether the most recent status found acknowledged commits that a stalled primary has only in memory.
     private(set) var hasUnflushedCommits = false
     /// The reason why PostgreSQL rejected the agent's most recent login. Nil if the login succeeded or got no response.
