@@ -100,7 +100,13 @@ struct ServerContract: Sendable {
     }
 
     private func state() async -> String {
-        let look = await server.monitor.observe(leaderTimeline: nil, by: time.now + .seconds(10))
+        let deadline = time.now + .seconds(10)
+        var look = await server.monitor.observe(leaderTimeline: nil, by: deadline)
+        // A former primary is starting until its replay has been verified in the background.
+        while look.status == .starting, time.now < deadline {
+            await time.sleep(until: time.now + .milliseconds(100))
+            look = await server.monitor.observe(leaderTimeline: nil, by: time.now + .seconds(10))
+        }
         switch look.status {
         case .stopped: return "stopped"
         case .running(let running): return running.isPrimary ? "primary" : "standby"

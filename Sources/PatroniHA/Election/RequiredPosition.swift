@@ -150,7 +150,7 @@ struct RequiredPosition: Sendable, Hashable {
         guard comparesTimelines else { return false }
         return isClone(candidate, behind: other) || isRestoredBackup(candidate, behind: other)
             || isLeaderThatLostWAL(candidate, behind: other) || hasPromotionLostByDCS(other, unlike: candidate)
-            || hasWALOnUnrecordedTimeline(other, unlike: candidate)
+            || hasWALOnUnrecordedTimeline(other, unlike: candidate) || hasFollowedPromotion(other, unlike: candidate)
     }
 
     private func isBehind(_ candidate: Candidate, _ other: Candidate) -> Bool {
@@ -176,6 +176,12 @@ struct RequiredPosition: Sendable, Hashable {
     /// The DCS has lost changes, and `other` has followed a promotion that the candidate lacks.
     private func hasPromotionLostByDCS(_ other: Candidate, unlike candidate: Candidate) -> Bool {
         timelineBeforeRollback != nil && other.isPromotable && timeline(of: other) > timeline(of: candidate)
+    }
+
+    /// The last leader has had a replica, so a voter on an older timeline might be an old copy instead of an absent one.
+    private func hasFollowedPromotion(_ other: Candidate, unlike candidate: Candidate) -> Bool {
+        !allowsOlderTimeline && !usesFallback && abandonsRecordedTimeline(candidate)
+            && timeline(of: other) >= recordedTimeline
     }
 
     /// A timeline that the DCS has never recorded shows that `/sync` is outdated.

@@ -88,7 +88,13 @@ extension SmallCluster {
         // The members of a standby cluster acknowledge no commits, and get any missing WAL from the source.
         if isStandbyCluster, request == .switchoverToSecond, node.name == nodes[1].name { return true }
         let isSyncLeader = mode != .asynchronous && node.name == nodes[0].name && !isClone(node)
-        if node.reportedTimeline < Self.recordedTimeline, !isSyncLeader, !allowsOlderTimeline, !isStandbyCluster {
+        // With quorum commit, a promotion keeps the voters, and the leader can fail before any replica has followed it.
+        let isKeptVoter =
+            ![.asynchronous, .synchronous].contains(mode) && node.listing != .unlisted && !isClone(node)
+            && replicas.allSatisfy { $0.reportedTimeline < Self.recordedTimeline }
+        if node.reportedTimeline < Self.recordedTimeline, !isSyncLeader, !isKeptVoter, !allowsOlderTimeline,
+            !isStandbyCluster
+        {
             return false
         }
         if node.lsn == Self.lsns[0], !isSyncLeader, !isReturning(node) { return false }

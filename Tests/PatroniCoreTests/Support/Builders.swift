@@ -43,6 +43,7 @@ extension Member {
         member.apiURL = "http://\(name):8008/patroni"
         member.state = .running
         member.role = role
+        member.replicationState = role == .replica ? "streaming" : nil
         member.timeline = Timeline(1)
         member.position = LSN(100)
         return member

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 6a22bea87de082fd
+# Rendered by scripts/render-charts from chart 988b1f64d35f2988
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 6a22bea87de082fd
+# Rendered by scripts/render-charts from chart 988b1f64d35f2988
 ---
 # Source: patroni/templates/policies.yaml
 apiVersion: networking.k8s.io/v1

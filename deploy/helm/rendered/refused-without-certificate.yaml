@@ -1,2 +1,2 @@
-# Rendered by scripts/render-charts from chart 6a22bea87de082fd
+# Rendered by scripts/render-charts from chart 988b1f64d35f2988
 # Refused: cannot generate the TLS certificate (tls.from: chart) without access to Kubernetes (helm template, Argo CD, --dry-run=client): each rendering would produce a new certificate. HINT: Set tls.from to secret (with tls.secretName), to cert-manager (with tls.issuer), or to none.
