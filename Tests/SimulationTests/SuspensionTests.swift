@@ -129,17 +129,10 @@ import Testing
         expect(await events(of: 0, in: plan), has: ["the leader with the lock"], lacks: Self.ended)
     }
 
-    /// The primary is stopped in immediate mode (HA-142).
     @Test(arguments: sealedFailoverModes, [2, 3])
-    func `a primary that reaches only the DCS steps down if its successor can commit`(mode: JSONObject, members: Int)
-        async
-    {
-        let lines = await events(of: 0, in: plan(mode, members: members, [(.peerPartition(0), 60, 8)]))
-        if members == 2, mode["synchronous_mode_strict"] == true {
-            expect(lines, has: ["the leader with the lock"], lacks: Self.ended)
-        } else {
-            expect(lines, has: ["unheard-leader/give-way", "PostgreSQL is stopped, immediate"], lacks: [])
-        }
+    func `a primary that reaches only the DCS continues`(mode: JSONObject, members: Int) async {
+        let lines = await events(of: 0, in: plan(mode, members: members, [(.peerPartition(0), 60, 40)]))
+        expect(lines, has: ["the leader with the lock"], lacks: Self.ended)
     }
 
     @Test(arguments: sealedFailoverModes)

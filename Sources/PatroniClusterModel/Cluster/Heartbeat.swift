@@ -66,12 +66,10 @@ package struct SealedFailoverStatus: Sendable, Hashable, Codable {
     package var hasWatchdogFailed: Bool?
     /// Whether the member was not streaming at the leader's last heartbeat. It is published only while the leader is unreachable.
     package var wasDisconnected: Bool?
-    /// Whether another replica responds to the member. It is published only while the leader is unreachable.
-    package var reachesOtherReplica: Bool?
 
     private enum CodingKeys: String, CodingKey {
         case unreachableLeader = "missed", sealedTakeoverListVersion = "sealed", unresponsiveMembers = "unanswered"
-        case hasWatchdogFailed, wasDisconnected, reachesOtherReplica
+        case hasWatchdogFailed, wasDisconnected
     }
 
     package init(unreachableLeader: MemberName? = nil, sealedTakeoverListVersion: KeyVersion? = nil) {
@@ -86,7 +84,6 @@ package struct SealedFailoverStatus: Sendable, Hashable, Codable {
         out["unanswered"] = unresponsiveMembers.map { .array($0.map { .string($0.text) }) }
         out["watchdog_failed"] = hasWatchdogFailed.map(JSON.bool)
         out["disconnected"] = wasDisconnected.map(JSON.bool)
-        out["reaches_replica"] = reachesOtherReplica.map(JSON.bool)
         return out
     }
 
@@ -94,7 +91,7 @@ package struct SealedFailoverStatus: Sendable, Hashable, Codable {
         unreachableLeader = object["misses"]?.string.map { MemberName($0) }
         sealedTakeoverListVersion = object["sealed"]?.string.map { KeyVersion($0) }
         hasWatchdogFailed = object["watchdog_failed"]?.bool
-        (wasDisconnected, reachesOtherReplica) = (object["disconnected"]?.bool, object["reaches_replica"]?.bool)
+        wasDisconnected = object["disconnected"]?.bool
         unresponsiveMembers = object["unanswered"]?.array?.compactMap { $0.string.map { MemberName($0) } }
     }
 }

@@ -91,6 +91,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case takingOverAsMostAdvancedReplica
     case alreadyLeaderInSyncKey
     case promotedInSealedFailover
+    /// It occurs only in stored flight records.
     case demotingBecauseUnreachable(by: [MemberName])
     case demotingBecauseReplaced(by: MemberName)
 

@@ -1,7 +1,8 @@
-// Rules for a leader that is isolated from all replicas but can still reach the DCS.
+// The rule for a leader that still holds the lock, although a sealed failover has replaced it.
 
 import PatroniClusterModel
 
+/// A leader that reaches the DCS but no member keeps its primary, as under Patroni. The clients might be on either side.
 enum IsolatedLeaderRules {
     static let table = RuleTable(
         "unheard-leader",
@@ -21,39 +22,8 @@ enum IsolatedLeaderRules {
                 memberThatReplacedThisLeader(situation).map {
                     .act(.startJob(.demote(.immediate)), because: .demotingBecauseReplaced(by: $0))
                 }
-            },
-            Rule(
-                "give-way",
-                """
-                The agent demotes a primary that no member can reach, and releases the leader lock, if a successor is ready \
-                among the members that report the primary as unreachable. With asynchronous replication, all other members \
-                must report that. If there are several replicas, the successor must reach another one.
-                """
-            ) { situation in
-                guard isIsolated(situation), let cluster = situation.cluster,
-                    situation.settings.takeoverListKey == .successors
-                        || cluster.sealedFailoverObstacle(situation.settings) == nil
-                else { return nil }
-                // The leader cannot query the members, so the election uses their member keys.
-                let reporting = cluster.membersMissingLeader
-                let isSynchronous = situation.settings.isSynchronous
-                // A synchronous primary without its standbys cannot commit, so it serves no other member either.
-                let isMissedByAll = isSynchronous || situation.isPrimary && reporting.count == cluster.members.count - 1
-                let takeover = EarlyTakeover(
-                    from: isMissedByAll ? .stoppedServing : .unknown,
-                    to: reporting.filter { isSynchronous || $0.timeline == situation.timeline }
-                        .map(PeerStatus.init(publishedBy:)), situation.clusterWithOwnLSN, situation.settings)
-                guard let successor = takeover.successor.flatMap({ cluster.member($0.name) }),
-                    successor.sealedFailoverStatus?.reachesOtherReplica == true || cluster.members.count == 2
-                else { return nil }
-                return .act(
-                    .startJob(.demote(.immediate)), because: .demotingBecauseUnreachable(by: reporting.map(\.name)))
-            },
+            }
         ])
-
-    private static func isIsolated(_ situation: Situation) -> Bool {
-        situation.mayBeWritable && !situation.observation.sealedFailover.isReachableByAnyMember
-    }
 
     /// Returns the member that has replaced this leader, or nil if there is none.
     private static func memberThatReplacedThisLeader(_ situation: Situation) -> MemberName? {

@@ -52,8 +52,7 @@ package struct CombinedWriteDeadlines: Sendable, Hashable {
     package mutating func beginHeartbeatRound(_ key: TakeoverList.DCSKey, at now: Moment, by me: MemberName)
         -> KeyVersion?
     {
-        forSyncKey.startFirstResponseTimeout(at: now)
-        return key == .sync
+        key == .sync
             ? forSyncKey.beginHeartbeatRound(at: now, by: me) : forSuccessorsKey.beginHeartbeatRound(at: now, by: me)
     }
 
@@ -81,9 +80,6 @@ package struct CombinedWriteDeadlines: Sendable, Hashable {
         forSyncKey.stopHeartbeats()
         forSuccessorsKey.stopHeartbeats()
     }
-
-    package var inContactWithAnyMemberUntil: Moment? { forSyncKey.inContactWithAnyMemberUntil }
-    package func isInContactWithAnyMember(at now: Moment) -> Bool { forSyncKey.isInContactWithAnyMember(at: now) }
 
     // MARK: Deadlines
 

@@ -48,8 +48,6 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
     private var promises: [String: Promise] = [:]
     /// Responses to heartbeats that were sent before this moment are ignored.
     private var promisesRevokedBefore: Moment?
-    /// The time by which the first standby must respond to a heartbeat, or nil if no heartbeats are being sent.
-    private var firstHeartbeatResponseDeadline: Moment?
 
     package init(_ key: TakeoverList.DCSKey) { takeoverList = key == .sync ? TakeoverList(.none) : .noSuccessors }
 
@@ -102,16 +100,9 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
 
     // MARK: Heartbeats
 
-    /// Starts the timeout for the first heartbeat response. Without this timeout, the leader could not detect that no
-    /// member has ever responded.
-    mutating func startFirstResponseTimeout(at now: Moment) {
-        firstHeartbeatResponseDeadline = firstHeartbeatResponseDeadline ?? now + Heartbeat.noTakeoverPromiseDuration
-    }
-
     /// Starts a round of heartbeats and returns the takeover list version to send in them. If the result is nil, the
     /// heartbeats do not enable a sealed failover and only collect the standbys' promises not to take over.
     package mutating func beginHeartbeatRound(at now: Moment, by me: MemberName) -> KeyVersion? {
-        startFirstResponseTimeout(at: now)
         guard takeoverList.isLed(by: me), let listVersion = takeoverList.versionQualifiedByKey else { return nil }
         if !isEarlyTakeoverPossible {
             // Do not send the list version until enough standbys have recently promised not to take over. Otherwise
@@ -152,20 +143,7 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
 
     /// Discards the standbys' promises not to take over. Call this when this member stops sending heartbeats because it
     /// is no longer the leader.
-    package mutating func stopHeartbeats() {
-        (promises, firstHeartbeatResponseDeadline) = ([:], nil)
-    }
-
-    /// The time until which at least one member counts as reachable, based on its last heartbeat response. Asynchronous
-    /// replicas count too. The value is nil if no heartbeats are being sent.
-    package var inContactWithAnyMemberUntil: Moment? {
-        let last = promises.values.map { $0.renewedAt + Heartbeat.noTakeoverPromiseDuration }.max()
-        return firstHeartbeatResponseDeadline.map { max($0, last ?? $0) }
-    }
-
-    package func isInContactWithAnyMember(at now: Moment) -> Bool {
-        inContactWithAnyMemberUntil.map { now < $0 } ?? true
-    }
+    package mutating func stopHeartbeats() { promises = [:] }
 
     // MARK: Deadlines
 

@@ -61,8 +61,8 @@ package struct SealedFailoverView: Sendable, Hashable, Codable {
     package var seal: Seal?
     /// Whether this member has stopped receiving WAL from the leader and saved its seal on disk.
     package var isSealed = false
-    /// On the leader, whether at least one member still receives its heartbeats.
-    package var isReachableByAnyMember = true
+    /// Whether any member received the leader's heartbeats. Only stored flight records have a value.
+    private var isReachableByAnyMember: Bool?
     /// On a primary, whether the standbys sealed against it and another member has become the leader.
     package var isReplacedAsLeader = false
     /// On a primary, the member that has replaced it as the leader in the `successors` key. The value is set only if

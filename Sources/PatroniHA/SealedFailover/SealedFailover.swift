@@ -117,8 +117,7 @@ enum SealedFailover {
             "leader-shows-itself",
             """
             This member does not start a sealed failover (fast failover) if the unreachable leader has updated the \
-            /sync or /successors key since its last heartbeat. The leader might still be running, and steps down by \
-            itself if necessary.
+            /sync or /successors key since its last heartbeat. The leader might still be running.
             """
         ) {
             situation in

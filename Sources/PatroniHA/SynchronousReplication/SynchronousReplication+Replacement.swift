@@ -23,8 +23,8 @@ extension SynchronousReplication {
         return usable >= required ? lost : []
     }
 
-    /// A replacement must have responded after the lost standby. If the leader itself is isolated, removing a standby
-    /// from `/sync` would prevent the failover.
+    /// A replacement must have responded after the lost standby. If the leader itself is isolated, it is about to lose
+    /// that replacement too.
     private func isWorking(_ name: String, beyond position: LSN, _ input: StepInput) -> Bool {
         guard let age = input.heartbeatAges[name], let confirmed = stallDetector.confirmedLSN(of: name) else {
             return false

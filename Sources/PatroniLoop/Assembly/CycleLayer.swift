@@ -27,7 +27,7 @@ struct CycleLayer {
             jobs: state.jobs, leaseKeeper: leadership.leaseKeeper, clusterObserver: clusterObserver,
             postgresObserver: services.postgresObserver, observations: leadership.observationBuilder,
             duplicates: status.memberKeyGuard, cloneGuard: state.cloneGuard, walReceiver: status.walReceiver,
-            heartbeats: leadership.heartbeats, lifecycle: operations.postgresLifecycle,
+            lifecycle: operations.postgresLifecycle,
             bootstrapper: ports.server.bootstrapper, time: ports.time)
         actionExecutor = ActionExecutor(
             config: state.config, cluster: state.cluster, postgres: state.postgres, lease: state.lease,

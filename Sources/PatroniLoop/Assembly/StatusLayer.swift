@@ -22,7 +22,7 @@ struct StatusLayer {
 
     init(ports: AgentPorts, state: StateLayer) {
         leaderMonitor = LeaderMonitor(
-            config: state.config, cluster: state.cluster, postgres: state.postgres, peers: ports.peers,
+            config: state.config, cluster: state.cluster, postgres: state.postgres,
             wakeUp: state.wakeUp, monitor: ports.server.monitor,
             archiver: ports.server.archiver, time: ports.time, log: ports.logger)
         sealKeeper = SealKeeper(

@@ -16,10 +16,6 @@ import PatroniSupport
 final class HeartbeatService {
     private var isRunning = false
     private var nextHeartbeatAt = Moment(nanoseconds: 0)
-    /// Whether any member was acknowledging heartbeats at the last check.
-    private var wereHeartbeatsAcknowledged = true
-    /// The members that have reported this leader as unreachable, and have not responded to a heartbeat since.
-    private var verifiedUnreachableMembers: Set<MemberName> = []
     private var isRewritingSyncKey = false
     private var isWritingSuccessors = false
     /// When this member last wrote `/sync` or `successors` successfully.
@@ -76,8 +72,6 @@ final class HeartbeatService {
     private var now: Moment { time.now }
 
     private var writeDeadlines: CombinedWriteDeadlines { takeoverLists.writeDeadlines }
-    /// Whether this member is the leader, and no member responds to its heartbeats.
-    private var isIsolated: Bool { lease.allowsWrites && !writeDeadlines.isInContactWithAnyMember(at: now) }
 
     /// Whether heartbeats must be sent or monitored. After sealed failover is disabled, the leader keeps sending
     /// heartbeats until the takeover list in the DCS allows no standby to take over. This is needed because a standby
@@ -119,29 +113,7 @@ final class HeartbeatService {
         // since.
         leaderMonitor.reset()
         if now >= nextHeartbeatAt { await sendHeartbeats() } else { await suspendOrResumeAsPromisesRequire() }
-        // If no member acknowledges the heartbeats any more, the leader might have to step down.
-        let isAcknowledged = writeDeadlines.isInContactWithAnyMember(at: now)
-        if wereHeartbeatsAcknowledged, !isAcknowledged { wakeUp.wake(.heartbeatStatusChanged) }
-        wereHeartbeatsAcknowledged = isAcknowledged
-        let deadlines = [
-            writeDeadlines.nextStepChangeTime(after: now, me: me), writeDeadlines.inContactWithAnyMemberUntil,
-        ]
-        return deadlines.compactMap { $0 }.filter { $0 > now }.reduce(nextHeartbeatAt, min)
-    }
-
-    /// Sends heartbeats and waits for up to one period if a member has newly reported this leader as unreachable. Call
-    /// it before the rules decide whether the leader is isolated and must step down.
-    ///
-    /// A standby that was itself isolated can publish such a report only when its network has recovered. Only a
-    /// heartbeat that is sent after the report distinguishes that case from an isolated leader.
-    func verifyReportedIsolation(isolation: isolated any Actor = #isolation) async {
-        let reporting = cluster.current?.members.filter { $0.sealedFailoverStatus?.unreachableLeader == me } ?? []
-        if isIsolated, !verifiedUnreachableMembers.isSuperset(of: reporting.map(\.name)) {
-            let deadline = min(now + Heartbeat.period, lease.dcsRequestDeadline())
-            await sendHeartbeats()
-            while isIsolated, now < deadline { await time.sleep(until: now + .milliseconds(20)) }
-        }
-        verifiedUnreachableMembers = isIsolated ? Set(reporting.map(\.name)) : []
+        return min(nextHeartbeatAt, writeDeadlines.nextStepChangeTime(after: now, me: me) ?? nextHeartbeatAt)
     }
 
     private func sendHeartbeats(isolation: isolated any Actor = #isolation) async {

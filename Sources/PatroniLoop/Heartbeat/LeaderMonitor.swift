@@ -18,13 +18,10 @@ final class LeaderMonitor {
     /// Whether the archive has responded in time since the last heartbeat, or nil if it has not been probed.
     private var isArchiveResponsive: Bool?
     private var wasStreamingAtHeartbeat = false
-    /// Whether another replica has responded to the last probe since the last heartbeat.
-    private var reachesOtherReplica = false
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
     private let postgres: PostgresStateCache
-    private let peers: any PeerClient
     private let wakeUp: WakeUpSignal
     private let monitor: any ServerMonitoring
     private let archiver: any WALArchiving
@@ -32,14 +29,13 @@ final class LeaderMonitor {
     private let log: Logger
 
     init(
-        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, peers: any PeerClient,
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache,
         wakeUp: WakeUpSignal, monitor: any ServerMonitoring,
         archiver: any WALArchiving, time: any TimeSource, log: Logger
     ) {
         self.config = config
         self.cluster = cluster
         self.postgres = postgres
-        self.peers = peers
         self.wakeUp = wakeUp
         self.monitor = monitor
         self.archiver = archiver
@@ -62,7 +58,6 @@ final class LeaderMonitor {
         var status = SealedFailoverStatus(unreachableLeader: unresponsiveLeader)
         guard status.unreachableLeader != nil else { return status }
         status.wasDisconnected = wasStreamingAtHeartbeat ? nil : true
-        status.reachesOtherReplica = reachesOtherReplica ? true : nil
         return status
     }
 
@@ -75,7 +70,7 @@ final class LeaderMonitor {
         detector.recordHeartbeat(
             from: heartbeat.leader, takeoverListVersion: heartbeat.takeoverListVersion,
             remainingPromise: heartbeat.remainingPromise, at: now, settings)
-        (isArchiveResponsive, reachesOtherReplica) = (nil, false)
+        isArchiveResponsive = nil
         wasStreamingAtHeartbeat = postgres.status.running?.isStreaming == true
         wakeLoopIfResponsivenessChanged()
     }
@@ -98,7 +93,6 @@ final class LeaderMonitor {
             !isProbingLeaderPostgres
         else { return }
         isProbingLeaderPostgres = true
-        probeReplicas(of: lastHeartbeatSender)
         Task {
             _ = isolation
             let (deadline, archiveDeadline) = (detector.probeDeadline(at: now), now + settings.archiveProbeTimeout)
@@ -114,15 +108,6 @@ final class LeaderMonitor {
             }
             isProbingLeaderPostgres = false
             wakeLoopIfResponsivenessChanged()
-        }
-    }
-
-    /// A failure of the whole network between the members looks like an isolated leader, but a failover cannot help.
-    private func probeReplicas(of leader: MemberName, isolation: isolated any Actor = #isolation) {
-        let others = (cluster.lastKnown?.members ?? []).filter { ![leader, config.memberName].contains($0.name) }
-        Task { [peers, deadline = now + Heartbeat.period] in
-            _ = isolation
-            reachesOtherReplica = await peers.status(of: others, by: deadline).contains { $0.response != nil }
         }
     }
 

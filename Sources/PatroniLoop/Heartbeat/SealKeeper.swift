@@ -59,7 +59,6 @@ final class SealKeeper {
         view.leaderLSN = view.unreachableLeader == nil ? postgres.polledPrimaryLSN : leaderMonitor.leaderLSN
         view.seal = current
         view.isSealed = isSealed
-        view.isReachableByAnyMember = allowances.isInContactWithAnyMember(at: now)
         view.isReplacedAsLeader = allowances.isReplacedAsLeader(me)
         view.replacementLeader =
             allowances.forSuccessorsKey.isReplacedAsLeader(me) ? allowances.forSuccessorsKey.takeoverList.leader : nil

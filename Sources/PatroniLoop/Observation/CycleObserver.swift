@@ -19,7 +19,6 @@ final class CycleObserver {
     private let duplicates: MemberKeyGuard
     private let cloneGuard: CloneGuard
     private let walReceiver: WALReceiverMonitor
-    private let heartbeats: HeartbeatService
     private let lifecycle: PostgresLifecycle
     private let bootstrapper: any Bootstrapping
     private let time: any TimeSource
@@ -28,7 +27,7 @@ final class CycleObserver {
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
         jobs: JobStatus, leaseKeeper: LeaseKeeper, clusterObserver: ClusterObserver, postgresObserver: PostgresObserver,
         observations: ObservationBuilder, duplicates: MemberKeyGuard, cloneGuard: CloneGuard,
-        walReceiver: WALReceiverMonitor, heartbeats: HeartbeatService,
+        walReceiver: WALReceiverMonitor,
         lifecycle: PostgresLifecycle, bootstrapper: any Bootstrapping, time: any TimeSource
     ) {
         self.config = config
@@ -43,7 +42,6 @@ final class CycleObserver {
         self.duplicates = duplicates
         self.cloneGuard = cloneGuard
         self.walReceiver = walReceiver
-        self.heartbeats = heartbeats
         self.lifecycle = lifecycle
         self.bootstrapper = bootstrapper
         self.time = time
@@ -69,7 +67,6 @@ final class CycleObserver {
         await cloneGuard.confirmIfUnlisted()
         walReceiver.observe(postgres.status)
         if jobs.isIdle { await lifecycle.runStartCallbackIfAlreadyRunning() }
-        await heartbeats.verifyReportedIsolation()
         return observations.observation(of: view)
     }
 }

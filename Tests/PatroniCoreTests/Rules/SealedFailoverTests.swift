@@ -67,10 +67,9 @@ extension Observation {
             for name in ["beta", "gamma"] as [MemberName] {
                 cluster.change(name) {
                     $0.sealedFailoverStatus?.unreachableLeader = "alpha"
-                    $0.sealedFailoverStatus?.reachesOtherReplica = true
                 }
             }
-        }.sealing { $0.isReachableByAnyMember = false }
+        }
     }
 }
 
@@ -152,21 +151,6 @@ extension Seal {
             .sealed.settings { $0.isSynchronousModeStrict = true }.cluster { $0.sync.quorum = 0 }
                 .gamma { $0.sealedFailoverStatus = SealedFailoverStatus() },
             fires: "sealed-failover/take-over", then: .settles(.couldNotCommitAfterTakeover)),
-        Row(
-            "the isolated leader of a strict pair stays, because its standby could not commit",
-            .unheard.settings { $0.isSynchronousModeStrict = true }.cluster {
-                $0.sync = SyncState(leader: "alpha", standbys: ["beta"], version: KeyVersion(5))
-                $0.members.removeAll { $0.name == "gamma" }
-            }, fires: "holding-the-lock/no-action", then: .settles(.leading)),
-        Row(
-            "an isolated leader stays if its unpublished WAL exceeds the lag limit",
-            .unheard.with { $0.sealedFailover.leaderLSN = LSN(30 << 20) }, fires: "holding-the-lock/no-action",
-            then: .settles(.leading)),
-        Row(
-            "an isolated leader stays if no standby is eligible for promotion",
-            .unheard.cluster { cluster in
-                for name in ["beta", "gamma"] as [MemberName] { cluster.change(name) { $0 = $0.tagged("nofailover") } }
-            }, fires: "holding-the-lock/no-action", then: .settles(.leading)),
         Row(
             "beta's promotion was just called off", .sealed, memory: { $0.raceBackoffUntil = .start + .seconds(10) },
             fires: "sealed-failover/not-allowed", then: .settles(.backingOffAfterFailedPromotion)),
@@ -252,12 +236,11 @@ extension Seal {
             .deserted.cluster { $0.sync = SyncState(leader: "beta", standbys: [], version: KeyVersion(6)) },
             fires: "sealed-failover/half-taken", doing: [.takeOverInSealedFailover], then: .begins(.promote)),
         Row(
-            "so many miss the leader that they can lead without it", .unheard, fires: "unheard-leader/give-way",
-            then: .begins(.demote(.immediate))),
+            "a leader that no standby reaches keeps its primary", .unheard, fires: "holding-the-lock/no-action",
+            then: .settles(.leading)),
         Row(
-            "another member has taken over in /sync",
-            .unheard.cluster { $0.sync = SyncState(leader: "beta", standbys: ["gamma"], version: KeyVersion(6)) }
-                .with { $0.sealedFailover.isReachableByAnyMember = true },
+            "another member has taken over in /sync, so the primary is stopped in immediate mode (HA-142)",
+            .unheard.cluster { $0.sync = SyncState(leader: "beta", standbys: ["gamma"], version: KeyVersion(6)) },
             fires: "unheard-leader/replaced", then: .begins(.demote(.immediate))),
         Row(
             "it has taken over, has lost the key again, and synchronous mode has ended", .replaced(.off),
@@ -266,10 +249,6 @@ extension Seal {
             "a replaced primary that stands still gives the key up in synchronous mode too",
             .replaced(.on).server(.unresponsive("timeout")), memory: { $0.wasPrimary() },
             fires: "unheard-leader/replaced", then: .begins(.demote(.immediate))),
-        Row(
-            "one standby alone can't lead without the leader",
-            .unheard.gamma { $0.sealedFailoverStatus?.unreachableLeader = nil },
-            fires: "holding-the-lock/no-action", then: .settles(.leading)),
     ]
 
     @Test(arguments: rows) func decides(_ row: Row) { row.check() }

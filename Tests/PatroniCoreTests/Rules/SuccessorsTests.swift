@@ -50,9 +50,7 @@ extension Observation {
 
     /// alpha, the leader, which no member answers.
     fileprivate static var unheard: Observation {
-        primary.missingAlpha.with { $0.sealedFailover.isReachableByAnyMember = false }.cluster {
-            $0.change("beta") { $0.sealedFailoverStatus?.reachesOtherReplica = true }
-        }
+        primary.missingAlpha
     }
 }
 
@@ -84,17 +82,8 @@ extension Observation {
             "gamma is a primary", .sealed, world: { $0.peers = gamma(isPrimary: true, at: 100) },
             fires: "sealed-failover/primary-alive", then: .settles(.primaryStillAlive("gamma"))),
         Row(
-            "all miss a leader that reaches the store", .unheard, fires: "unheard-leader/give-way",
-            then: .begins(.demote(.immediate))),
-        Row(
-            "gamma still hears it",
-            .unheard.cluster { $0.change("gamma") { $0.sealedFailoverStatus?.unreachableLeader = nil } },
-            fires: "holding-the-lock/no-action", then: .settles(.leading)),
-        Row(
-            "giving way would lose too much",
-            .unheard.settings { $0.maximumLagOnFailover = ByteCount(10) }.cluster { cluster in
-                for name in ["beta", "gamma"] as [MemberName] { cluster.change(name) { $0.position = LSN(10) } }
-            }, fires: "holding-the-lock/no-action", then: .settles(.leading)),
+            "a leader that no replica reaches keeps its primary", .unheard, fires: "holding-the-lock/no-action",
+            then: .settles(.leading)),
         Row(
             "beta has replaced it in the list, and the leader key is still alpha's",
             .unheard.cluster { $0.successors = TakeoverList(of: "beta", [], after: .seconds(5)) },

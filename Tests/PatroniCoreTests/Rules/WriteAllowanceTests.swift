@@ -136,14 +136,4 @@ import Testing
         allowance.recordLockHeld(at: after(1200))
         #expect(allowance.requiredStep(at: after(1300), me: "alpha") == .allowWrites)
     }
-
-    @Test func `a leader is unheard when nobody has answered for two seconds`() {
-        var allowance = PrimaryWriteDeadline(.sync)
-        #expect(allowance.isInContactWithAnyMember(at: after(9000)))
-        _ = allowance.beginHeartbeatRound(at: .start, by: "alpha")
-        #expect(allowance.isInContactWithAnyMember(at: after(1900)))
-        #expect(!allowance.isInContactWithAnyMember(at: after(2000)))
-        allowance.recordNoTakeoverPromise(by: "delta", for: .seconds(2), heartbeatSentAt: after(2000))
-        #expect(allowance.isInContactWithAnyMember(at: after(2100)))
-    }
 }
