@@ -28,6 +28,24 @@ extension FormerPrimaryTests {
         }
     }
 
+    @Test(.enabled(if: installedVersion < 150_000))
+    func `a copy from an exclusive backup is not taken for a crashed primary`() async throws {
+        let (leader, copy) = (try TestMember("leader"), try TestMember("copy"))
+        try await withMembers(leader, copy) {
+            try await leader.bootstrap()
+            try await leader.value("SELECT pg_create_physical_replication_slot('copy', true)")
+            try await leader.value("SELECT pg_start_backup('copy', true)")
+            let data = copy.server.files.dataDirectory
+            let line = "cp -a \(leader.server.files.dataDirectory) \(data); rm \(data)/postmaster.pid"
+            _ = try await ProgramRun.runInForeground("/bin/sh", ["-c", line], environment: ["PATH": "/usr/bin:/bin"])
+            try await leader.value("SELECT pg_stop_backup()")
+            let database = try await copy.database()
+            _ = await database.server.rewinder.divergence(from: member(leader))
+            try await startAsReplica(database, following: .member(member(leader)))
+            try await copy.catchUp(with: leader)
+        }
+    }
+
     @Test(arguments: [1, 255])
     func `an empty or failing archive causes no second replay`(status: Int) async throws {
         try await withFailover(losesCommit: false) { _ in

@@ -78,6 +78,7 @@ final class Rewinder {
             return .comparisonFailed("could not determine the PostgreSQL version of the data directory")
         }
         let rewind = Rewind(server: server, binaries: instance.binaries, logger: log, time: time)
+        await endInterruptedBackup(rewind, leader: leader)
         let position: LocalWALEnd
         let isStopped: Bool
         do throws(JobFailure) { (position, isStopped) = try await findEndOfWAL(rewind) } catch {
@@ -150,7 +151,6 @@ final class Rewinder {
         {
             return (.standby(timeline, replayed: waiting.position), isStopped: false)
         }
-        await endInterruptedBackup(rewind)
         guard let control = try? await instance.controlDataReader.read(by: time.now + .seconds(2)) else {
             throw JobFailure("could not read the control file")
         }
@@ -188,13 +188,25 @@ final class Rewinder {
 
     /// A primary that has crashed during an exclusive backup keeps its `backup_label`. As a replica, it would wait for the end
     /// of that backup forever, so it needs crash recovery although that makes it diverge. PostgreSQL 15 has no such backups.
-    private func endInterruptedBackup(_ rewind: Rewind) async {
-        let label = rewind.server.files.dataDirectory.appending("backup_label")
-        guard await offPool({ try? FileReading.text(label) })?.contains("BACKUP METHOD: pg_start_backup") == true,
+    ///
+    /// A restored backup has the same files. Its WAL ends before the leader's history leaves its timeline, and crash recovery
+    /// would make it unusable.
+    private func endInterruptedBackup(_ rewind: Rewind, leader: ServerAddress) async {
+        let files = rewind.server.files
+        let label = await offPool { try? FileReading.text(files.dataDirectory.appending("backup_label")) }
+        guard label?.contains("BACKUP METHOD: pg_start_backup") == true,
             let control = try? await instance.controlDataReader.read(by: time.now + .seconds(2)),
             [.inProduction, .startingUp].contains(control.state), control.allowsRewind,
-            await tracker.terminateOrphans(),
-            !tracker.isRunning
+            await tracker.terminateOrphans(), !tracker.isRunning,
+            let checkpoint = control.checkpoint, let timeline = control.timeline,
+            let last = await offPool({
+                UnreplayedWALScanner.findLastRecord(in: files.walDirectory, from: checkpoint, on: timeline)
+            })
+        else { return }
+        let afterRecovery = LocalWALEnd.formerPrimary(last.timeline, end: LSN(last.end.rawValue + 1))
+        guard
+            case .diverged = await rewind.checkDivergence(
+                afterRecovery, isStopped: true, against: leader, by: time.now + .seconds(10))
         else { return }
         await prepareForCrashRecovery()
         if let problem = await rewind.recoverInSingleUserMode() { log.error("\(problem)") }
