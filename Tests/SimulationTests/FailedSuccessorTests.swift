@@ -39,7 +39,8 @@ import Testing
 
     /// Beta leads after the switchover, and is the first to return from an outage of all nodes.
     @Test(arguments: [true, "quorum"] as [JSON])
-    func `in strict mode, the others elect a leader if the leader has returned alone and failed again`(mode: JSON) async {
+    func `in strict mode, the others elect a leader if the leader has returned alone and failed again`(mode: JSON) async
+    {
         let count = await promotions(mode: mode, failingAt: nil) {
             $0.dynamicConfiguration["synchronous_mode_strict"] = true
             $0.commands = [PlannedCommand(command: .switchover(to: 1), at: .seconds(40))]
