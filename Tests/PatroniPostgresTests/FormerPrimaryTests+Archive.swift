@@ -1,4 +1,4 @@
-// A real former primary whose archive is slow, or is configured outside the agent.
+// A real former primary and its archive, and a backup that looks like such a primary.
 
 import Glibc
 import PatroniClusterModel

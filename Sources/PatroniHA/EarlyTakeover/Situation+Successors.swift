@@ -28,7 +28,7 @@ extension Situation {
     }
 
     /// The cluster with this leader's last known LSN. The one in the DCS is up to `loop_wait` old.
-    var clusterWithOwnLSN: Cluster {
+    private var clusterWithOwnLSN: Cluster {
         var cluster = cluster ?? Cluster()
         cluster.status.leaderLSN = [
             cluster.status.leaderLSN, runningServer?.position, observation.sealedFailover.leaderLSN,

@@ -77,8 +77,7 @@ extension Cluster {
     }
 
     /// Returns why sealed failover is not possible, for use in reports and forecasts only. Failing heartbeats count as
-    /// an obstacle here. The rules must not use this result, because a leader can fail after its
-    /// heartbeats to some standbys have.
+    /// an obstacle here. The rules use ``sealedFailoverObstacle(_:)``.
     package func sealedFailoverObstacleForReports(_ settings: ClusterSettings) -> SealedFailoverObstacle? {
         if let obstacle = sealedFailoverObstacle(settings) { return obstacle }
         let unanswered = settings.isSynchronous ? leaderMember?.sealedFailoverStatus?.unresponsiveMembers ?? [] : []

@@ -159,6 +159,7 @@ final class PostgresLifecycle {
     }
 
     /// Changes the upstream server. The role is unchanged, so the reload or restart callback runs (HA-305, HA-306).
+    /// The restart of a server that is still starting runs none.
     func follow(_ target: FollowTarget, restart: Bool) async throws(JobFailure) {
         // Another callback would terminate the one that the start is still running.
         let continuesStart = restart && postgres.status == .starting

@@ -158,7 +158,8 @@ package struct AgentBackend: APIBackend {
         async let isArchiveResponsive = server.archiver.isArchiveResponsive(by: now + .milliseconds(1500))
         async let cluster = try? ports.dcs.readLatestCluster(by: now + .milliseconds(1500))
         guard await server.monitor.isStorageWritable(by: now + .seconds(1)) else { return false }
-        return await (isArchiveResponsive, cluster != nil) == (true, true) ? true : nil
+        guard await isArchiveResponsive, await cluster != nil else { return nil }
+        return true
     }
 
     package func reachableLeader() async -> MemberName? { await agent.responsiveLeader }

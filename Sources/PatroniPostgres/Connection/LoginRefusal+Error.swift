@@ -3,8 +3,7 @@
 import PatroniClusterModel
 
 extension LoginRefusal {
-    /// Returns nil if PostgreSQL did not respond, or if the error concerns the state of the server rather than the
-    /// login.
+    /// Returns nil if the login timed out, or if the error concerns the state of the server rather than the login.
     package init?(_ error: SQLError) {
         guard case .cannotConnect(let failure, let message) = error else { return nil }
         switch failure {

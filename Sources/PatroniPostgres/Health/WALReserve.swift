@@ -7,7 +7,7 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// The members that are not asynchronous block.
+/// ``maintain()`` and ``isReleaseDue`` block.
 package struct WALReserve: Sendable {
     private let walDirectory: FilePath
     private let size: Int64

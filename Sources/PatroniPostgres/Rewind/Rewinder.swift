@@ -158,10 +158,7 @@ final class Rewinder {
         let isFormerPrimary = await offPool { FormerPrimaryRecovery.isPending(in: files) }
         if !isFormerPrimary, var position = LocalWALEnd(control) {
             let timeline = position.timeline
-            if control.state == .shutDown, let checkpoint = control.checkpoint,
-                let last = await offPool({
-                    UnreplayedWALScanner.findLastRecord(in: files.walDirectory, from: checkpoint, on: timeline)
-                }),
+            if control.state == .shutDown, let last = await findLastRecord(after: control, in: files),
                 last.timeline == timeline
             {
                 position = .formerPrimary(timeline, end: max(last.end, position.lsn))
@@ -175,15 +172,21 @@ final class Rewinder {
         if control.state.wasPrimary, await !tracker.terminateOrphans() || tracker.isRunning {
             throw JobFailure("PostgreSQL has not been shut down cleanly")
         }
-        guard let checkpoint = control.checkpoint, let timeline = control.timeline,
-            let last = await offPool({
-                UnreplayedWALScanner.findLastRecord(in: files.walDirectory, from: checkpoint, on: timeline)
-            }), last.timeline >= control.newestTimeline ?? timeline
+        guard let timeline = control.timeline, let last = await findLastRecord(after: control, in: files),
+            last.timeline >= control.newestTimeline ?? timeline
         else { throw JobFailure("could not read the WAL after the last checkpoint") }
         let position: LocalWALEnd =
             control.state.wasPrimary
             ? .formerPrimary(last.timeline, end: last.end) : .standby(last.timeline, replayed: last.end)
         return (position, isStopped: !tracker.isRunning)
+    }
+
+    /// Reads `pg_wal` from the last checkpoint on.
+    private func findLastRecord(after control: ControlData, in files: ServerFiles) async -> LastWALRecord? {
+        guard let checkpoint = control.checkpoint, let timeline = control.timeline else { return nil }
+        return await offPool {
+            UnreplayedWALScanner.findLastRecord(in: files.walDirectory, from: checkpoint, on: timeline)
+        }
     }
 
     /// A primary that has crashed during an exclusive backup keeps its `backup_label`. As a replica, it would wait for the end
@@ -198,11 +201,9 @@ final class Rewinder {
             let control = try? await instance.controlDataReader.read(by: time.now + .seconds(2)),
             [.inProduction, .startingUp].contains(control.state), control.allowsRewind,
             await tracker.terminateOrphans(), !tracker.isRunning,
-            let checkpoint = control.checkpoint, let timeline = control.timeline,
-            let last = await offPool({
-                UnreplayedWALScanner.findLastRecord(in: files.walDirectory, from: checkpoint, on: timeline)
-            })
+            let last = await findLastRecord(after: control, in: files)
         else { return }
+        // Crash recovery appends a checkpoint record.
         let afterRecovery = LocalWALEnd.formerPrimary(last.timeline, end: LSN(last.end.rawValue + 1))
         guard
             case .diverged = await rewind.checkDivergence(
