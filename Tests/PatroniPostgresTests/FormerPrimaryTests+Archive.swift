@@ -28,6 +28,33 @@ extension FormerPrimaryTests {
         }
     }
 
+    @Test(arguments: [false, true]) func `a primary that has crashed during a backup rejoins`(isFirst: Bool)
+        async throws
+    {
+        let (crashed, leader) = (try TestMember("crashed"), try TestMember("leader"))
+        try await withMembers(crashed, leader) {
+            try await crashed.bootstrap()
+            try await leader.clone(from: crashed)
+            try await leader.startFollowing(crashed)
+            let isExclusive = crashed.server.version < 150_000
+            try await crashed.value("SELECT \(isExclusive ? "pg_start_backup" : "pg_backup_start")('nightly', true)")
+            try await leader.catchUp(with: crashed)
+            try await crashed.crash()
+            try await leader.promote()
+            try await leader.value("SELECT pg_create_physical_replication_slot('crashed'); CHECKPOINT")
+            let database = try await crashed.database()
+            if isFirst { try await database.server.postmaster.start(.standby(.nobody), timeout: .seconds(2)) }
+            let divergence = await database.server.rewinder.divergence(from: member(leader))
+            try await database.server.postmaster.stop(.fast, by: soon(60))
+            if divergence == .diverged {
+                #expect(await database.server.rewinder.rewind(from: member(leader)) == .rewound)
+            }
+            try await startAsReplica(database, following: .member(member(leader)))
+            try await database.server.replication.follow(.member(member(leader)), restart: false)
+            try await crashed.catchUp(with: leader)
+        }
+    }
+
     @Test(.enabled(if: installedVersion < 150_000))
     func `a copy from an exclusive backup is not taken for a crashed primary`() async throws {
         let (leader, copy) = (try TestMember("leader"), try TestMember("copy"))

@@ -189,28 +189,6 @@ import Testing
         }
     }
 
-    @Test func `a primary that has crashed during a backup rejoins`() async throws {
-        let (crashed, leader) = (try TestMember("crashed"), try TestMember("leader"))
-        try await withMembers(crashed, leader) {
-            try await crashed.bootstrap()
-            try await leader.clone(from: crashed)
-            try await leader.startFollowing(crashed)
-            let isExclusive = crashed.server.version < 150_000
-            try await crashed.value("SELECT \(isExclusive ? "pg_start_backup" : "pg_backup_start")('nightly', true)")
-            try await leader.catchUp(with: crashed)
-            try await crashed.crash()
-            try await leader.promote()
-            try await leader.value("SELECT pg_create_physical_replication_slot('crashed'); CHECKPOINT")
-            let database = try await crashed.database()
-            if await database.server.rewinder.divergence(from: member(leader)) == .diverged {
-                #expect(await database.server.rewinder.rewind(from: member(leader)) == .rewound)
-            }
-            try await startAsReplica(database, following: .member(member(leader)))
-            try await database.server.replication.follow(.member(member(leader)), restart: false)
-            try await crashed.catchUp(with: leader)
-        }
-    }
-
     @Test func `the isolation ends without track_activities`() async throws {
         try await withFailover(losesCommit: false) {
             $0.parameters["track_activities"] = "off"

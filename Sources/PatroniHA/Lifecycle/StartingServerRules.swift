@@ -16,6 +16,18 @@ enum StartingServerRules {
                 situation.isPaused ? .endCycle(.starting, again: .seconds(1)) : nil
             },
             Rule(
+                "unfinished-backup",
+                """
+                If a replica has started without an upstream server and needs the end of a backup, the agent compares the \
+                timelines, and rewinds it if it has diverged. That end does not exist after a crash during an exclusive backup.
+                """
+            ) { situation in
+                guard situation.controlData?.backupStart != nil, situation.ruleState.configuredUpstream == .nobody,
+                    situation.ruleState.divergence != .none
+                else { return nil }
+                return RejoinLeaderRules.rulesForRunningReplica.lazy.compactMap { $0.decide(situation) }.first
+            },
+            Rule(
                 "another-leader",
                 """
                 If a replica or standby leader is starting with the wrong upstream server, the agent restarts it with \

@@ -158,7 +158,7 @@ final class Rewinder {
         let isFormerPrimary = await offPool { FormerPrimaryRecovery.isPending(in: files) }
         if !isFormerPrimary, var position = LocalWALEnd(control) {
             let timeline = position.timeline
-            if control.state == .shutDown, let last = await findLastRecord(after: control, in: files),
+            if control.state == .shutDown, let last = await files.findLastRecord(after: control),
                 last.timeline == timeline
             {
                 position = .formerPrimary(timeline, end: max(last.end, position.lsn))
@@ -172,7 +172,7 @@ final class Rewinder {
         if control.state.wasPrimary, await !tracker.terminateOrphans() || tracker.isRunning {
             throw JobFailure("PostgreSQL has not been shut down cleanly")
         }
-        guard let timeline = control.timeline, let last = await findLastRecord(after: control, in: files),
+        guard let timeline = control.timeline, let last = await files.findLastRecord(after: control),
             last.timeline >= control.newestTimeline ?? timeline
         else { throw JobFailure("could not read the WAL after the last checkpoint") }
         let position: LocalWALEnd =
@@ -181,28 +181,10 @@ final class Rewinder {
         return (position, isStopped: !tracker.isRunning)
     }
 
-    /// Reads `pg_wal` from the last checkpoint on.
-    private func findLastRecord(after control: ControlData, in files: ServerFiles) async -> LastWALRecord? {
-        guard let checkpoint = control.checkpoint, let timeline = control.timeline else { return nil }
-        return await offPool {
-            UnreplayedWALScanner.findLastRecord(in: files.walDirectory, from: checkpoint, on: timeline)
-        }
-    }
-
-    /// A primary that has crashed during an exclusive backup keeps its `backup_label`. As a replica, it would wait for the end
-    /// of that backup forever, so it needs crash recovery although that makes it diverge. PostgreSQL 15 has no such backups.
-    ///
-    /// A restored backup has the same files. Its WAL ends before the leader's history leaves its timeline, and crash recovery
-    /// would make it unusable.
+    /// The WAL of a restored backup ends before the leader's history leaves its timeline, and crash recovery would make it
+    /// unusable.
     private func endInterruptedBackup(_ rewind: Rewind, leader: ServerAddress) async {
-        let files = rewind.server.files
-        let label = await offPool { try? FileReading.text(files.dataDirectory.appending("backup_label")) }
-        guard label?.contains("BACKUP METHOD: pg_start_backup") == true,
-            let control = try? await instance.controlDataReader.read(by: time.now + .seconds(2)),
-            [.inProduction, .startingUp].contains(control.state), control.allowsRewind,
-            await tracker.terminateOrphans(), !tracker.isRunning,
-            let last = await findLastRecord(after: control, in: files)
-        else { return }
+        guard let (control, last) = await formerPrimary.findInterruptedBackup(), control.allowsRewind else { return }
         // Crash recovery appends a checkpoint record.
         let afterRecovery = LocalWALEnd.formerPrimary(last.timeline, end: LSN(last.end.rawValue + 1))
         guard

@@ -69,6 +69,17 @@ import Testing
             memory: { $0.recordJobStart(.start(.standby(.nobody)), at: .start) }, fires: "starting-up/another-leader",
             then: .begins(.follow(.member("alpha"), restart: true))),
         Row(
+            "one that needs the end of a backup is compared first", standby.needingEndOfBackup,
+            memory: { $0.recordJobStart(.start(.standby(.nobody)), at: .start) },
+            fires: "starting-up/unfinished-backup",
+            then: .begins(.checkDivergence(from: .member("alpha")))),
+        Row(
+            "one that needs the end of a backup and has not diverged gets its upstream", standby.needingEndOfBackup,
+            memory: {
+                $0.recordJobStart(.start(.standby(.nobody)), at: .start)
+                $0.divergence = .none
+            }, fires: "starting-up/another-leader", then: .begins(.follow(.member("alpha"), restart: true))),
+        Row(
             "a new agent corrects the upstream of a starting replica", standby, world: { $0.upstream = .needsRestart },
             fires: "starting-up/another-leader", then: .begins(.follow(.member("alpha"), restart: true))),
         Row(
@@ -316,4 +327,14 @@ import Testing
     ]
 
     @Test(arguments: rows) func row(_ row: Row) { row.check() }
+}
+
+extension Observation {
+    fileprivate var needingEndOfBackup: Observation {
+        with { observation in
+            guard case .initialized(var control) = observation.dataDirectory else { return }
+            control.backupStart = LSN(1)
+            observation.dataDirectory = .initialized(control)
+        }
+    }
 }
