@@ -214,9 +214,10 @@ image: release ## the container image `patroni`, from dist/ (IMAGE_BUILDER=podma
 	$(IMAGE_BUILDER) build -f deploy/image/Containerfile --target final-prebuilt \
 	    --build-arg REVISION=$$(git rev-parse HEAD) $(IMAGE_OPTIONS) -t patroni .
 
-charts: ## update the chart's alert rules and render it for the tests (needs helm, or pip install helm-python-sdk)
+charts: ## update the chart's alert rules and render it for the tests, the manifest and the templates (needs helm and PyYAML)
 	scripts/chart-alerts
 	scripts/render-charts
+	scripts/render-manifests
 
 conformance: release ## run Patroni's acceptance suite against dist/ with every DCS (needs root; docs/dev/conformance.md)
 	@scripts/conformance

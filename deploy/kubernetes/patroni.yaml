@@ -1,34 +1,106 @@
-# A cluster of three members for `kubectl apply`: the Helm chart's design with Endpoints as the DCS, and without TLS or REST API
-# credentials. A cluster administrator must apply it (docs/kubernetes.md). The agents create the Endpoints, so reapplying this file
-# does not change the cluster's state. deploy/kubernetes/citus edits this file line by line, and depends on its layout.
+# Generated from the Helm chart by scripts/render-manifests. Do not edit.
+# A cluster of three members with Endpoints as the DCS, which a cluster administrator must apply.
+# It requires the Secrets patronidemo and patronidemo-tls (docs/kubernetes.md#without-helm).
 ---
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: patronidemo
+  labels:
+    application: patroni
+    cluster-name: patronidemo
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: patronidemo-settings
+  labels:
+    application: patroni
+    cluster-name: patronidemo
+type: Opaque
+stringData:
+  1-chart.yml: |
+    bootstrap:
+      dcs:
+        failsafe_mode: true
+        manage_synchronized_standby_slots: true
+        postgresql:
+          pg_hba:
+          - hostnossl all postgres all reject
+          - local all all peer
+          - host all all all scram-sha-256
+          - hostssl replication standby all scram-sha-256
+        sealed_failover_silence: 2
+        synchronous_mode: quorum
+    restapi:
+      certfile: /etc/certificates/tls.crt
+      keyfile: /etc/certificates/tls.key
+      cafile: /etc/certificates/ca.crt
+    # With a client certificate, the agent verifies the other member's certificate against the CA. `insecure` skips only the host
+    # name check, because pod addresses change.
+    ctl:
+      insecure: true
+      cacert: /etc/certificates/ca.crt
+      certfile: /etc/certificates/tls.crt
+      keyfile: /etc/certificates/tls.key
+    postgresql:
+      pg_hba_admits_members: true
+      parameters:
+        ssl: 'on'
+        ssl_cert_file: /etc/certificates/tls.crt
+        ssl_key_file: /etc/certificates/tls.key
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: patronidemo
+  labels:
+    application: patroni
+    cluster-name: patronidemo
 rules:
-# The DCS. Only `patronictl remove` requires delete and deletecollection.
-- apiGroups: ['']
-  resources: [endpoints]
-  verbs: [create, get, list, patch, update, watch, delete, deletecollection]
-# Each member publishes its state and role on its pod.
-- apiGroups: ['']
-  resources: [pods]
-  verbs: [get, list, patch, update, watch]
-# The agent creates the -config Service if it is missing. OpenShift requires endpoints/restricted for Endpoints with pod addresses.
-- apiGroups: ['']
-  resources: [services, endpoints/restricted]
-  verbs: [create]
+- apiGroups:
+  - ''
+  resources:
+  - endpoints
+  verbs:
+  - create
+  - get
+  - list
+  - patch
+  - update
+  - watch
+  - delete
+  - deletecollection
+- apiGroups:
+  - ''
+  resources:
+  - pods
+  verbs:
+  - get
+  - list
+  - patch
+  - update
+  - watch
+- apiGroups:
+  - ''
+  resources:
+  - services
+  verbs:
+  - create
+- apiGroups:
+  - ''
+  resources:
+  - endpoints/restricted
+  verbs:
+  - create
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: patronidemo
+  labels:
+    application: patroni
+    cluster-name: patronidemo
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -37,20 +109,6 @@ subjects:
 - kind: ServiceAccount
   name: patronidemo
 ---
-# These passwords are public. Replace this Secret before the first installation. A later change does not alter the existing roles.
-apiVersion: v1
-kind: Secret
-metadata:
-  name: patronidemo
-  labels:
-    application: patroni
-    cluster-name: patronidemo
-type: Opaque
-stringData:
-  superuser-password: zalando
-  replication-password: rep-pass
----
-# Routes clients to the primary. It has no selector, because the leader writes its own address into the Endpoints of this name.
 apiVersion: v1
 kind: Service
 metadata:
@@ -59,10 +117,12 @@ metadata:
     application: patroni
     cluster-name: patronidemo
 spec:
+  type: ClusterIP
   ports:
-  - {port: 5432, targetPort: 5432}
+  - port: 5432
+    targetPort: 5432
+    protocol: TCP
 ---
-# Routes clients to the replicas.
 apiVersion: v1
 kind: Service
 metadata:
@@ -72,14 +132,16 @@ metadata:
     cluster-name: patronidemo
     role: replica
 spec:
+  type: ClusterIP
   selector:
     application: patroni
     cluster-name: patronidemo
     role: replica
   ports:
-  - {port: 5432, targetPort: 5432}
+  - port: 5432
+    targetPort: 5432
+    protocol: TCP
 ---
-# Gives every pod a DNS name.
 apiVersion: v1
 kind: Service
 metadata:
@@ -94,10 +156,15 @@ spec:
     application: patroni
     cluster-name: patronidemo
   ports:
-  - {name: postgresql, port: 5432, targetPort: 5432}
-  - {name: patroni, port: 8008, targetPort: 8008}
+  - name: postgresql
+    port: 5432
+    targetPort: 5432
+    protocol: TCP
+  - name: patroni
+    port: 8008
+    targetPort: 8008
+    protocol: TCP
 ---
-# Prevents garbage collection of the Endpoints of this name, which hold the dynamic configuration.
 apiVersion: v1
 kind: Service
 metadata:
@@ -118,9 +185,9 @@ metadata:
 spec:
   replicas: 3
   serviceName: patronidemo-pods
-  # After a full outage, the pods must start in parallel, because the member that can become leader might be any of them.
   podManagementPolicy: Parallel
-  updateStrategy: {type: RollingUpdate}
+  updateStrategy:
+    type: RollingUpdate
   selector:
     matchLabels:
       application: patroni
@@ -133,112 +200,148 @@ spec:
     spec:
       serviceAccountName: patronidemo
       terminationGracePeriodSeconds: 120
-      # These are only preferences, so the members also start if there are fewer than three nodes.
-      topologySpreadConstraints:
-      - topologyKey: kubernetes.io/hostname
-        maxSkew: 1
-        whenUnsatisfiable: ScheduleAnyway
-        labelSelector:
-          matchLabels:
-            application: patroni
-            cluster-name: patronidemo
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
-          - weight: 100
-            podAffinityTerm:
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  application: patroni
+                  cluster-name: patronidemo
               topologyKey: kubernetes.io/hostname
+            weight: 100
+          - podAffinityTerm:
               labelSelector:
                 matchLabels:
                   application: patroni
                   cluster-name: patronidemo
-          - weight: 25
-            podAffinityTerm:
               topologyKey: topology.kubernetes.io/zone
-              labelSelector:
-                matchLabels:
-                  application: patroni
-                  cluster-name: patronidemo
+            weight: 25
+      topologySpreadConstraints:
+      - labelSelector:
+          matchLabels:
+            application: patroni
+            cluster-name: patronidemo
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
       securityContext:
         runAsNonRoot: true
         runAsUser: 999
         runAsGroup: 999
         fsGroup: 999
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+        seccompProfile:
+          type: RuntimeDefault
       initContainers:
-      # The volume's mount point belongs to root, so the data directory is a private subdirectory.
       - name: data-directory
-        image: patroni
+        image: patroni:latest
         imagePullPolicy: IfNotPresent
         command:
         - sh
         - -ec
-        # It does not create the data directory, which is absent while a restore or an upgrade is replacing it.
         - |
-          mkdir -p /home/postgres/pgdata/pgroot
-          [ ! -d /home/postgres/pgdata/pgroot/data ] || chmod 0700 /home/postgres/pgdata/pgroot/data
+          root=/home/postgres/pgdata/pgroot
+          mkdir -p $root
+          for directory in $root $root/data; do
+            [ ! -d $directory ] || { [ -r $directory ] && [ -w $directory ] && [ -x $directory ]; } || {
+              echo "cannot use \"$directory\": it is owned by UID $(stat -c %u $directory), and the pod runs as UID $(id -u)"
+              echo 'HINT: Restore the previous user, or also change the value "group". Kubernetes then grants access, if the volume supports fsGroup.'
+              exit 1
+            }
+          done
+          cd $root
+          [ ! -d data ] || [ -O data ] || mv -T data data.previous-owner
+          if [ -d data.previous-owner ]; then
+            echo "taking over the data directory from UID $(stat -c %u data.previous-owner)"
+            mkdir -p data.new-owner
+            find data.previous-owner -mindepth 1 -maxdepth 1 -exec mv -t data.new-owner {} +
+            rmdir data.previous-owner
+          fi
+          if [ -d data.new-owner ]; then
+            mv -T data.new-owner data
+            sync .
+            [ -O data ] || { echo 'the UID has changed again, so the container restarts'; exit 1; }
+          fi
+          [ ! -d data ] || chmod 0700 data
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
-          capabilities: {drop: [ALL]}
+          capabilities:
+            drop:
+            - ALL
         resources:
-          requests: {cpu: 100m, memory: 256Mi}
+          requests:
+            cpu: 100m
+            memory: 256Mi
         volumeMounts:
-        - {name: pgdata, mountPath: /home/postgres/pgdata}
+        - name: pgdata
+          mountPath: /home/postgres/pgdata
       containers:
       - name: patroni
-        image: patroni
+        image: patroni:latest
         imagePullPolicy: IfNotPresent
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
-          capabilities: {drop: [ALL]}
+          capabilities:
+            drop:
+            - ALL
         ports:
-        - {name: patroni, containerPort: 8008}
-        - {name: postgresql, containerPort: 5432}
+        - name: patroni
+          containerPort: 8008
+          protocol: TCP
+        - name: postgresql
+          containerPort: 5432
+          protocol: TCP
         readinessProbe:
-          httpGet: {path: /readiness, port: 8008}
+          httpGet:
+            scheme: HTTPS
+            path: /readiness
+            port: 8008
           periodSeconds: 2
           timeoutSeconds: 3
-        # The REST API does not start until the member has reached the API server.
+          failureThreshold: 3
         startupProbe:
-          httpGet: {path: /liveness, port: 8008}
+          httpGet:
+            scheme: HTTPS
+            path: /liveness
+            port: 8008
           periodSeconds: 1
           timeoutSeconds: 5
           failureThreshold: 3600
         livenessProbe:
-          httpGet: {path: /liveness, port: 8008}
+          httpGet:
+            scheme: HTTPS
+            path: /liveness
+            port: 8008
           periodSeconds: 10
           timeoutSeconds: 5
+          failureThreshold: 3
         env:
-        # The cluster and its DCS.
+        - name: PATRONI_KUBERNETES_POD_IP
+          valueFrom:
+            fieldRef:
+              fieldPath: status.podIP
         - name: PATRONI_SCOPE
           value: patronidemo
-        - name: PATRONI_KUBERNETES_LABELS
-          value: '{application: patroni, cluster-name: patronidemo}'
         - name: PATRONI_KUBERNETES_NAMESPACE
-          valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
-        - name: PATRONI_KUBERNETES_USE_ENDPOINTS
-          value: 'true'
-        # This setting takes effect only after api-servers.yaml has been applied.
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.namespace
         - name: PATRONI_KUBERNETES_BYPASS_API_SERVICE
           value: 'true'
-        # This member.
-        - name: PATRONI_NAME
-          valueFrom: {fieldRef: {fieldPath: metadata.name}}
-        - name: PATRONI_KUBERNETES_POD_IP
-          valueFrom: {fieldRef: {fieldPath: status.podIP}}
-        - name: PATRONI_RESTAPI_LISTEN
-          value: '*:8008'
-        - name: PATRONI_POSTGRESQL_LISTEN
-          value: '*:5432'
-        - name: PATRONI_POSTGRESQL_DATA_DIR
-          value: /home/postgres/pgdata/pgroot/data
-        - name: PATRONI_POSTGRESQL_PGPASS
-          value: /run/patroni/pgpass
-        # The PostgreSQL roles.
+        - name: PATRONI_KUBERNETES_USE_ENDPOINTS
+          value: 'true'
+        - name: PATRONI_KUBERNETES_LABELS
+          value: '{application: patroni, cluster-name: patronidemo}'
+        - name: PATRONI_KUBERNETES_LEADER_LABEL_VALUE
+          value: primary
+        - name: PATRONI_KUBERNETES_STANDBY_LEADER_LABEL_VALUE
+          value: primary
+        - name: PATRONI_KUBERNETES_FOLLOWER_LABEL_VALUE
+          value: replica
         - name: PATRONI_SUPERUSER_USERNAME
           value: postgres
         - name: PATRONI_SUPERUSER_PASSWORD
@@ -253,19 +356,62 @@ spec:
             secretKeyRef:
               name: patronidemo
               key: replication-password
+        - name: PATRONI_RESTAPI_USERNAME
+          value: patroni
+        - name: PATRONI_RESTAPI_PASSWORD
+          valueFrom:
+            secretKeyRef:
+              name: patronidemo
+              key: restapi-password
+        - name: PATRONI_NAME
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.name
+        - name: PATRONI_POSTGRESQL_DATA_DIR
+          value: /home/postgres/pgdata/pgroot/data
+        - name: PATRONI_POSTGRESQL_PGPASS
+          value: /run/patroni/pgpass
+        - name: PATRONI_POSTGRESQL_LISTEN
+          value: '*:5432'
+        - name: PATRONI_RESTAPI_LISTEN
+          value: '*:8008'
         resources:
-          requests: {cpu: 100m, memory: 256Mi}
+          requests:
+            cpu: 100m
+            memory: 256Mi
         volumeMounts:
-        - {name: pgdata, mountPath: /home/postgres/pgdata}
-        - {name: run, mountPath: /run/patroni}
-        - {name: socket, mountPath: /run/postgresql}
-        - {name: tmp, mountPath: /tmp}
-        - {name: shm, mountPath: /dev/shm}
+        - name: pgdata
+          mountPath: /home/postgres/pgdata
+        - name: run
+          mountPath: /run/patroni
+        - name: socket
+          mountPath: /run/postgresql
+        - name: tmp
+          mountPath: /tmp
+        - name: shm
+          mountPath: /dev/shm
+        - name: settings
+          mountPath: /etc/patroni
+        - name: certificates
+          mountPath: /etc/certificates
       volumes:
-      - {name: run, emptyDir: {}}
-      - {name: socket, emptyDir: {}}
-      - {name: tmp, emptyDir: {}}
-      - {name: shm, emptyDir: {medium: Memory, sizeLimit: 256Mi}}
+      - name: run
+        emptyDir: {}
+      - name: socket
+        emptyDir: {}
+      - name: tmp
+        emptyDir: {}
+      - name: shm
+        emptyDir:
+          medium: Memory
+          sizeLimit: 256Mi
+      - name: settings
+        secret:
+          secretName: patronidemo-settings
+      - name: certificates
+        secret:
+          secretName: patronidemo-tls
+          defaultMode: 288
   volumeClaimTemplates:
   - metadata:
       name: pgdata
@@ -273,6 +419,8 @@ spec:
         application: patroni
         cluster-name: patronidemo
     spec:
-      accessModes: [ReadWriteOnce]
+      accessModes:
+      - ReadWriteOnce
       resources:
-        requests: {storage: 5Gi}
+        requests:
+          storage: 5Gi

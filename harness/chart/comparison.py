@@ -10,6 +10,7 @@ Immutable values, which a run never changes:
   leaderObject with `store: configmaps`
                                 The migration to a Lease is one-way, because a direct return would allow split-brain.
 
+The default pg_hba: it requires TLS if the cluster had TLS at bootstrap, so its two variants count as equal.
 Objects: one with `helm.sh/resource-policy: keep` can outlive its value, because it holds credentials that are still valid.
 Fields: see EXCLUDED.
 """
@@ -51,7 +52,8 @@ def fields(value: Any, path: str = '') -> Iterator[tuple[str, Any]]:
 
 def snapshot(objects: dict[str, Object], dynamic_configuration: Object) -> dict[str, Object]:
     """Return the objects by RESOURCE/NAME, with readable Secrets."""
-    result = {'dynamic': dynamic_configuration}
+    text = json.dumps(dynamic_configuration).replace('"hostnossl all postgres all reject", ', '')
+    result = {'dynamic': json.loads(text.replace('"hostssl replication ', '"host replication '))}
     for path, item in objects.items():
         name = re.sub(r'^(jobs/shop-db)-\w+$', r'\1', '/'.join(path.split('/')[-2:]))
         if name.startswith('secrets/'):

@@ -55,7 +55,7 @@ class Namespace:
     def reachable(self, uri: str) -> str:
         """Add the address of the URI's Service, because this host does not resolve the cluster's names."""
         service = uri.rpartition('@')[2].partition('.')[0]
-        return f'{uri}?connect_timeout=5&hostaddr={self.get("service", service)["spec"]["clusterIP"]}'
+        return f'{uri}{"&" if "?" in uri else "?"}connect_timeout=5&hostaddr={self.get("service", service)["spec"]["clusterIP"]}'
 
     def wait(self, what: str, condition: Callable[[], Any]) -> Any:
         """Return the first true result of `condition`. A failed command counts as false."""

@@ -3,7 +3,6 @@ siteFromZone: pod
 topologySpreadConstraints:
 - {topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: DoNotSchedule}
 dcs:
-  synchronous_mode: true
   synchronous_cross_site: prefer_remote
 existingSecret: demo-passwords
 tls: {from: secret, secretName: demo-certificate}

@@ -32,7 +32,8 @@ roles: []
 
 # The dynamic configuration (Patroni's `bootstrap.dcs`), described in docs/configuration.md. Set PostgreSQL parameters and pg_hba
 # here, under `postgresql`. Changes are applied to the running cluster without restarting pods (see applyDcs).
-# A new cluster has `synchronous_mode: quorum` and `sealed_failover_silence: 2`, unless you set them here.
+# Unless you set them here, a new cluster has `synchronous_mode: quorum`, `manage_synchronized_standby_slots: true`,
+# `sealed_failover_silence: 2`, and a pg_hba that requires TLS for the superuser and for replication if the chart enables TLS.
 dcs:
   # Without failsafe mode, an outage of the Kubernetes API server stops writes in every cluster.
   failsafe_mode: true
@@ -92,7 +93,7 @@ tls:
   #   chart: The chart generates a certificate that is valid for 100 years, and keeps it in the Secret SCOPE-tls.
   #   secret: The existing Secret `secretName` has tls.crt, tls.key and ca.crt, issued for the name SCOPE.NAMESPACE.svc.
   #   cert-manager: `issuer` issues the certificate. The issuer must provide its CA certificate, which ACME issuers do not.
-  #   none: TLS is disabled.
+  #   none: TLS is disabled. For a running cluster, see "Certificates" in docs/kubernetes-operations.md.
   from: ''
   secretName: ''
   issuer:
@@ -124,6 +125,10 @@ backups:
     region: us-east-1
     # Use host for Amazon S3. Most other services require path.
     uriStyle: path
+    # Required with a bucket. It cannot be changed for an existing stanza.
+    #   passphrase: pgBackRest encrypts the repository, and fails unless existingSecret sets repo1-cipher-pass.
+    #   none: The chart does not require encryption. Anyone who can read the bucket can read an unencrypted backup.
+    encryption: ''
   claimName: ''
   # An existing Secret with pgBackRest configuration files (*.conf), for the S3 keys and the encryption passphrase.
   existingSecret: ''

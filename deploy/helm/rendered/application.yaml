@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 988b1f64d35f2988
+# Rendered by scripts/render-charts from chart 7b3e6a7097cb287d
 ---
 # Source: patroni/templates/pgbouncer.yaml
 apiVersion: networking.k8s.io/v1
@@ -26,6 +26,7 @@ spec:
     - {port: 8009, protocol: TCP}
   - ports:
     - {port: 6432, protocol: TCP}
+
 ---
 # Source: patroni/templates/policies.yaml
 apiVersion: networking.k8s.io/v1
@@ -60,6 +61,7 @@ spec:
   - ports:
     - {port: 5432, protocol: TCP}
     - {port: 6432, protocol: TCP}
+
 ---
 # Source: patroni/templates/pgbouncer.yaml
 apiVersion: "policy/v1"
@@ -180,6 +182,12 @@ stringData:
           - demo-0
           - demo-1
           - demo-2
+        manage_synchronized_standby_slots: true
+        postgresql:
+          pg_hba:
+          - local all all peer
+          - host all all all scram-sha-256
+          - host replication standby all scram-sha-256
         sealed_failover_silence: 2
         synchronous_mode: quorum
     postgresql:
@@ -225,7 +233,8 @@ stringData:
     {}
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
-  dcs.json: "{\"failsafe_mode\":true,\"helm_chart\":{\"defaults\":{\"postgresql\":{\"max_slot_wal_keep_percent\":25,\"pg_hba\":[\"local all all peer\",\"host all all all scram-sha-256\",\"host replication standby all scram-sha-256\"],\"use_pg_rewind\":true},\"sealed_failover_silence\":2,\"synchronous_mode\":\"quorum\"},\"members\":[\"demo-0\",\"demo-1\",\"demo-2\"]}}"
+  dcs.json: "{\"failsafe_mode\":true,\"helm_chart\":{\"defaults\":{\"manage_synchronized_standby_slots\":true,\"postgresql\":{\"max_slot_wal_keep_percent\":25,\"pg_hba\":[\"local all all peer\",\"host all all all scram-sha-256\",\"host replication standby all scram-sha-256\"],\"use_pg_rewind\":true},\"sealed_failover_silence\":2,\"synchronous_mode\":\"quorum\"},\"members\":[\"demo-0\",\"demo-1\",\"demo-2\"]}}"
+
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -275,6 +284,7 @@ subjects:
 - kind: ServiceAccount
   name: "demo"
   namespace: "databases"
+
 ---
 # Source: patroni/templates/pgbouncer.yaml
 # Every PgBouncer routes clients to the primary. Only readiness removes the PgBouncer of a failed node from this Service.
@@ -395,6 +405,7 @@ spec:
     port: 8008
     targetPort: 8008
     protocol: TCP
+
 ---
 # Source: patroni/templates/pgbouncer.yaml
 apiVersion: apps/v1
@@ -782,6 +793,7 @@ spec:
       resources:
         requests:
           storage: "5Gi"
+
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -789,7 +801,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: 'demo-dcs-640f73f3'
+  name: 'demo-dcs-708d2921'
   labels:
     application: patroni
     cluster-name: "demo"
@@ -803,7 +815,7 @@ spec:
         app.kubernetes.io/name: patroni-dcs
         patroni/client-of: "demo"
       annotations:
-        patroni/dcs: "c711201918dd8218"
+        patroni/dcs: "f1bc8a8d99ecae77"
     spec:
       restartPolicy: OnFailure
       serviceAccountName: "demo"
@@ -860,6 +872,7 @@ spec:
       - name: settings
         secret:
           secretName: 'demo-settings'
+
 ---
 # Source: patroni/templates/databases.yaml
 # Applies `roles` and `databases` at every upgrade or sync, because a password in an existingSecret might have changed. Jobs are
@@ -868,7 +881,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: 'demo-db-3a6f62ac'
+  name: 'demo-db-43c49f73'
   labels:
     application: patroni
     cluster-name: "demo"
@@ -910,7 +923,7 @@ spec:
         env:
         # Kubernetes expands $(NAME) in a value, and turns $$ into $.
         - name: DEFINITIONS
-          value: "{\"databases\":[{\"extensions\":[\"pg_trgm\"],\"name\":\"shop\",\"owner\":\"shop\"}],\"hasPooler\":true,\"isStandbyCluster\":false,\"roles\":[{\"database\":\"shop\",\"name\":\"shop\",\"secretName\":\"demo-role-shop\"},{\"database\":\"shop\",\"existingSecret\":\"reports\",\"memberOf\":[\"pg_read_all_data\"],\"name\":\"shop_reports\",\"passwordVariable\":\"ROLE_PASSWORD_1\",\"secretName\":\"demo-role-shop-reports\"}]}"
+          value: "{\"databases\":[{\"extensions\":[\"pg_trgm\"],\"name\":\"shop\",\"owner\":\"shop\"}],\"hasPooler\":true,\"hasTLS\":false,\"isStandbyCluster\":false,\"poolerHasTLS\":false,\"roles\":[{\"database\":\"shop\",\"name\":\"shop\",\"secretName\":\"demo-role-shop\"},{\"database\":\"shop\",\"existingSecret\":\"reports\",\"memberOf\":[\"pg_read_all_data\"],\"name\":\"shop_reports\",\"passwordVariable\":\"ROLE_PASSWORD_1\",\"secretName\":\"demo-role-shop-reports\"}]}"
         - name: PGHOST
           value: 'demo.databases.svc'
         - name: PGPORT
@@ -931,6 +944,7 @@ spec:
           requests:
             cpu: 10m
             memory: 64Mi
+
 ---
 # Source: patroni/templates/switch-labels.yaml
 # Completes a change of the role label (see _labels.tpl). A rollback or an offline rendering cannot detect a change, so the Job always

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 988b1f64d35f2988
+# Rendered by scripts/render-charts from chart 7b3e6a7097cb287d
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -17,6 +17,7 @@ spec:
     matchLabels:
       application: patroni
       cluster-name: "demo"
+
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1
@@ -62,6 +63,7 @@ stringData:
 
     [databases.demo]
     pg1-path=/home/postgres/pgdata/pgroot/data
+
 ---
 # Source: patroni/templates/settings.yaml
 # The *.yml files of this Secret override the image's configuration, in alphabetical order. An unused file is empty,
@@ -102,6 +104,13 @@ stringData:
           - demo-0
           - demo-1
           - demo-2
+        manage_synchronized_standby_slots: true
+        postgresql:
+          pg_hba:
+          - hostnossl all postgres all reject
+          - local all all peer
+          - host all all all scram-sha-256
+          - hostssl replication standby all scram-sha-256
         sealed_failover_silence: 2
         synchronous_mode: quorum
     restapi:
@@ -137,7 +146,8 @@ stringData:
     {}
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
-  dcs.json: "{\"backup\":{\"full_every_days\":7,\"hour\":1,\"interval_hours\":24,\"keep_days\":7,\"stanza\":\"databases.demo\"},\"failsafe_mode\":true,\"helm_chart\":{\"defaults\":{\"postgresql\":{\"max_slot_wal_keep_percent\":25,\"pg_hba\":[\"local all all peer\",\"host all all all scram-sha-256\",\"host replication standby all scram-sha-256\"],\"use_pg_rewind\":true},\"sealed_failover_silence\":2,\"synchronous_mode\":\"quorum\"},\"members\":[\"demo-0\",\"demo-1\",\"demo-2\"]}}"
+  dcs.json: "{\"backup\":{\"full_every_days\":7,\"hour\":1,\"interval_hours\":24,\"keep_days\":7,\"stanza\":\"databases.demo\"},\"failsafe_mode\":true,\"helm_chart\":{\"defaults\":{\"manage_synchronized_standby_slots\":true,\"postgresql\":{\"max_slot_wal_keep_percent\":25,\"pg_hba\":[\"hostnossl all postgres all reject\",\"local all all peer\",\"host all all all scram-sha-256\",\"hostssl replication standby all scram-sha-256\"],\"use_pg_rewind\":true},\"sealed_failover_silence\":2,\"synchronous_mode\":\"quorum\"},\"members\":[\"demo-0\",\"demo-1\",\"demo-2\"]}}"
+
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -180,6 +190,7 @@ subjects:
 - kind: ServiceAccount
   name: "demo"
   namespace: "databases"
+
 ---
 # Source: patroni/templates/services.yaml
 # Routes clients to the primary.
@@ -258,6 +269,7 @@ spec:
     port: 8008
     targetPort: 8008
     protocol: TCP
+
 ---
 # Source: patroni/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -457,6 +469,8 @@ spec:
             secretKeyRef:
               name: "demo-passwords"
               key: restapi-password
+        - name: PGBACKREST_REPO1_CIPHER_TYPE
+          value: aes-256-cbc
         - name: PATRONI_NAME
           valueFrom:
             fieldRef:
@@ -525,6 +539,8 @@ spec:
               key: restapi-password
         - name: PGBACKREST_STANZA
           value: "databases.demo"
+        - name: PGBACKREST_REPO1_CIPHER_TYPE
+          value: aes-256-cbc
         # Connect over TCP, as the agent does, because pg_hba might have no rule for Unix sockets.
         - name: PGHOST
           value: localhost
@@ -593,6 +609,7 @@ spec:
       resources:
         requests:
           storage: "5Gi"
+
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -600,7 +617,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: 'demo-dcs-adda75a8'
+  name: 'demo-dcs-96570e74'
   labels:
     application: patroni
     cluster-name: "demo"
@@ -614,7 +631,7 @@ spec:
         app.kubernetes.io/name: patroni-dcs
         patroni/client-of: "demo"
       annotations:
-        patroni/dcs: "f6205b748ee7ca40"
+        patroni/dcs: "c70f427ce357122e"
     spec:
       restartPolicy: OnFailure
       serviceAccountName: "demo"
@@ -677,6 +694,7 @@ spec:
       - name: settings
         secret:
           secretName: 'demo-settings'
+
 ---
 # Source: patroni/templates/switch-labels.yaml
 # Completes a change of the role label (see _labels.tpl). A rollback or an offline rendering cannot detect a change, so the Job always

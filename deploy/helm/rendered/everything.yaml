@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 988b1f64d35f2988
+# Rendered by scripts/render-charts from chart 7b3e6a7097cb287d
 ---
 # Source: patroni/templates/policies.yaml
 apiVersion: networking.k8s.io/v1
@@ -33,6 +33,7 @@ spec:
   - ports:
     - {port: 5432, protocol: TCP}
     - {port: 6432, protocol: TCP}
+
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -72,6 +73,7 @@ stringData:
     bootstrap:
       dcs:
         failsafe_mode: false
+        manage_synchronized_standby_slots: true
         postgresql:
           pg_hba:
           - host all all all md5
@@ -156,6 +158,7 @@ stringData:
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
   dcs.json: "{\"helm_chart\":{\"applied\":{},\"members\":null}}"
+
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -207,6 +210,7 @@ subjects:
 - kind: ServiceAccount
   name: "db"
   namespace: "databases"
+
 ---
 # Source: patroni/templates/pgbouncer.yaml
 # Every PgBouncer routes clients to the primary. Only readiness removes the PgBouncer of a failed node from this Service.
@@ -249,6 +253,7 @@ spec:
     cluster-name: "batman"
   ports:
   - {port: 6432, targetPort: pgbouncer, protocol: TCP}
+
 ---
 # Source: patroni/templates/services.yaml
 # Routes clients to the primary.
@@ -338,6 +343,7 @@ metadata:
     helm.sh/resource-policy: keep
 spec:
   clusterIP: None
+
 ---
 # Source: patroni/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -712,6 +718,7 @@ spec:
       resources:
         requests:
           storage: "100Gi"
+
 ---
 # Source: patroni/templates/switch-labels.yaml
 # Completes a change of the role label (see _labels.tpl). A rollback or an offline rendering cannot detect a change, so the Job always
@@ -779,6 +786,7 @@ spec:
           requests:
             cpu: 10m
             memory: 64Mi
+
 ---
 # Source: patroni/templates/tls.yaml
 apiVersion: cert-manager.io/v1
@@ -813,6 +821,7 @@ spec:
   issuerRef:
     name: "company"
     kind: "ClusterIssuer"
+
 ---
 # Source: patroni/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1

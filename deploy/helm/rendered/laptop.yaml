@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 988b1f64d35f2988
+# Rendered by scripts/render-charts from chart 7b3e6a7097cb287d
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1
@@ -29,6 +29,7 @@ stringData:
   superuser-password: "postgres"
   replication-password: "postgres"
   restapi-password: "postgres"
+
 ---
 # Source: patroni/templates/settings.yaml
 # The *.yml files of this Secret override the image's configuration, in alphabetical order. An unused file is empty,
@@ -50,6 +51,12 @@ stringData:
     bootstrap:
       dcs:
         failsafe_mode: true
+        manage_synchronized_standby_slots: true
+        postgresql:
+          pg_hba:
+          - local all all peer
+          - host all all all scram-sha-256
+          - host replication standby all scram-sha-256
         sealed_failover_silence: 2
         synchronous_mode: quorum
     postgresql:
@@ -63,6 +70,7 @@ stringData:
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
   dcs.json: "{\"helm_chart\":{\"applied\":{},\"members\":null}}"
+
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -105,6 +113,7 @@ subjects:
 - kind: ServiceAccount
   name: "demo"
   namespace: "databases"
+
 ---
 # Source: patroni/templates/services.yaml
 # Routes clients to the primary.
@@ -183,6 +192,7 @@ spec:
     port: 8008
     targetPort: 8008
     protocol: TCP
+
 ---
 # Source: patroni/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -426,6 +436,7 @@ spec:
       - name: settings
         secret:
           secretName: 'demo-settings'
+
 ---
 # Source: patroni/templates/switch-labels.yaml
 # Completes a change of the role label (see _labels.tpl). A rollback or an offline rendering cannot detect a change, so the Job always

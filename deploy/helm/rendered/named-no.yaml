@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 988b1f64d35f2988
+# Rendered by scripts/render-charts from chart 7b3e6a7097cb287d
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -17,6 +17,7 @@ spec:
     matchLabels:
       application: patroni
       cluster-name: "no"
+
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1
@@ -56,6 +57,7 @@ stringData:
 
     [databases.no]
     pg1-path=/home/postgres/pgdata/pgroot/data
+
 ---
 # Source: patroni/templates/settings.yaml
 # The *.yml files of this Secret override the image's configuration, in alphabetical order. An unused file is empty,
@@ -96,6 +98,13 @@ stringData:
           - no-0
           - no-1
           - no-2
+        manage_synchronized_standby_slots: true
+        postgresql:
+          pg_hba:
+          - hostnossl all postgres all reject
+          - local all all peer
+          - host all all all scram-sha-256
+          - hostssl replication standby all scram-sha-256
         sealed_failover_silence: 2
         synchronous_mode: quorum
     restapi:
@@ -169,7 +178,8 @@ stringData:
     {}
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
-  dcs.json: "{\"backup\":{\"full_every_days\":7,\"hour\":1,\"interval_hours\":24,\"keep_days\":7,\"stanza\":\"databases.no\"},\"failsafe_mode\":true,\"helm_chart\":{\"defaults\":{\"postgresql\":{\"max_slot_wal_keep_percent\":25,\"pg_hba\":[\"local all all peer\",\"host all all all scram-sha-256\",\"host replication standby all scram-sha-256\"],\"use_pg_rewind\":true},\"sealed_failover_silence\":2,\"synchronous_mode\":\"quorum\"},\"members\":[\"no-0\",\"no-1\",\"no-2\"]}}"
+  dcs.json: "{\"backup\":{\"full_every_days\":7,\"hour\":1,\"interval_hours\":24,\"keep_days\":7,\"stanza\":\"databases.no\"},\"failsafe_mode\":true,\"helm_chart\":{\"defaults\":{\"manage_synchronized_standby_slots\":true,\"postgresql\":{\"max_slot_wal_keep_percent\":25,\"pg_hba\":[\"hostnossl all postgres all reject\",\"local all all peer\",\"host all all all scram-sha-256\",\"hostssl replication standby all scram-sha-256\"],\"use_pg_rewind\":true},\"sealed_failover_silence\":2,\"synchronous_mode\":\"quorum\"},\"members\":[\"no-0\",\"no-1\",\"no-2\"]}}"
+
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -212,6 +222,7 @@ subjects:
 - kind: ServiceAccount
   name: "no"
   namespace: "databases"
+
 ---
 # Source: patroni/templates/pgbouncer.yaml
 # Every PgBouncer routes clients to the primary. Only readiness removes the PgBouncer of a failed node from this Service.
@@ -252,6 +263,7 @@ spec:
     cluster-name: "no"
   ports:
   - {port: 6432, targetPort: pgbouncer, protocol: TCP}
+
 ---
 # Source: patroni/templates/services.yaml
 # Routes clients to the primary.
@@ -330,6 +342,7 @@ spec:
     port: 8008
     targetPort: 8008
     protocol: TCP
+
 ---
 # Source: patroni/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -711,6 +724,7 @@ spec:
       resources:
         requests:
           storage: "5Gi"
+
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -718,7 +732,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: 'no-dcs-f855e4b1'
+  name: 'no-dcs-c33b65a7'
   labels:
     application: patroni
     cluster-name: "no"
@@ -732,7 +746,7 @@ spec:
         app.kubernetes.io/name: patroni-dcs
         patroni/client-of: "no"
       annotations:
-        patroni/dcs: "793d5bc7f0185151"
+        patroni/dcs: "69b5b18a9f3598d9"
     spec:
       restartPolicy: OnFailure
       serviceAccountName: "no"
@@ -795,6 +809,7 @@ spec:
       - name: settings
         secret:
           secretName: 'no-settings'
+
 ---
 # Source: patroni/templates/switch-labels.yaml
 # Completes a change of the role label (see _labels.tpl). A rollback or an offline rendering cannot detect a change, so the Job always

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 988b1f64d35f2988
+# Rendered by scripts/render-charts from chart 7b3e6a7097cb287d
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -17,6 +17,7 @@ spec:
     matchLabels:
       application: patroni
       cluster-name: "demo"
+
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1
@@ -77,6 +78,7 @@ stringData:
           - demo-3
           - demo-4
         loop_wait: 5
+        manage_synchronized_standby_slots: true
         postgresql:
           parameters:
             max_connections: 400
@@ -123,7 +125,8 @@ stringData:
       clonefrom: true
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
-  dcs.json: "{\"failsafe_mode\":true,\"helm_chart\":{\"defaults\":{\"postgresql\":{\"max_slot_wal_keep_percent\":25,\"pg_hba\":[\"local all all peer\",\"host all all all scram-sha-256\",\"host replication standby all scram-sha-256\"],\"use_pg_rewind\":true},\"sealed_failover_silence\":2,\"synchronous_mode\":\"quorum\"},\"members\":[\"demo-0\",\"demo-1\",\"demo-2\",\"demo-3\",\"demo-4\"]},\"loop_wait\":5,\"postgresql\":{\"parameters\":{\"max_connections\":400,\"random_page_cost\":1.1,\"shared_buffers\":\"8GB\",\"wal_compression\":true,\"work_mem\":\"32MB\"},\"pg_hba\":[\"hostssl all all 10.0.0.0/8 scram-sha-256\",\"hostssl replication standby all scram-sha-256\"],\"remove_data_directory_on_diverged_timelines\":true,\"use_pg_rewind\":true},\"retry_timeout\":5,\"synchronous_mode\":\"quorum\",\"synchronous_mode_strict\":true,\"synchronous_node_count\":2,\"ttl\":20}"
+  dcs.json: "{\"failsafe_mode\":true,\"helm_chart\":{\"defaults\":{\"manage_synchronized_standby_slots\":true,\"postgresql\":{\"max_slot_wal_keep_percent\":25,\"pg_hba\":[\"hostnossl all postgres all reject\",\"local all all peer\",\"host all all all scram-sha-256\",\"hostssl replication standby all scram-sha-256\"],\"use_pg_rewind\":true},\"sealed_failover_silence\":2,\"synchronous_mode\":\"quorum\"},\"members\":[\"demo-0\",\"demo-1\",\"demo-2\",\"demo-3\",\"demo-4\"]},\"loop_wait\":5,\"postgresql\":{\"parameters\":{\"max_connections\":400,\"random_page_cost\":1.1,\"shared_buffers\":\"8GB\",\"wal_compression\":true,\"work_mem\":\"32MB\"},\"pg_hba\":[\"hostssl all all 10.0.0.0/8 scram-sha-256\",\"hostssl replication standby all scram-sha-256\"],\"remove_data_directory_on_diverged_timelines\":true,\"use_pg_rewind\":true},\"retry_timeout\":5,\"synchronous_mode\":\"quorum\",\"synchronous_mode_strict\":true,\"synchronous_node_count\":2,\"ttl\":20}"
+
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -166,6 +169,7 @@ subjects:
 - kind: ServiceAccount
   name: "demo"
   namespace: "databases"
+
 ---
 # Source: patroni/templates/services.yaml
 # Routes clients to the primary.
@@ -244,6 +248,7 @@ spec:
     port: 8008
     targetPort: 8008
     protocol: TCP
+
 ---
 # Source: patroni/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -517,6 +522,7 @@ spec:
       resources:
         requests:
           storage: "500Gi"
+
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -524,7 +530,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: 'demo-dcs-ae6bc2c5'
+  name: 'demo-dcs-2149313c'
   labels:
     application: patroni
     cluster-name: "demo"
@@ -538,7 +544,7 @@ spec:
         app.kubernetes.io/name: patroni-dcs
         patroni/client-of: "demo"
       annotations:
-        patroni/dcs: "4ee3a0fba479c8cc"
+        patroni/dcs: "12e41d0638ab0ef3"
     spec:
       restartPolicy: OnFailure
       serviceAccountName: "demo"
@@ -601,6 +607,7 @@ spec:
       - name: settings
         secret:
           secretName: 'demo-settings'
+
 ---
 # Source: patroni/templates/switch-labels.yaml
 # Completes a change of the role label (see _labels.tpl). A rollback or an offline rendering cannot detect a change, so the Job always
@@ -658,6 +665,7 @@ spec:
           requests:
             cpu: 10m
             memory: 64Mi
+
 ---
 # Source: patroni/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1

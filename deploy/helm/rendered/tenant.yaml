@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 988b1f64d35f2988
+# Rendered by scripts/render-charts from chart 7b3e6a7097cb287d
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -17,6 +17,7 @@ spec:
     matchLabels:
       application: patroni
       cluster-name: "tenant-a"
+
 ---
 # Source: patroni/templates/settings.yaml
 # The *.yml files of this Secret override the image's configuration, in alphabetical order. An unused file is empty,
@@ -45,6 +46,13 @@ stringData:
           - tenant-a-0
           - tenant-a-1
           - tenant-a-2
+        manage_synchronized_standby_slots: true
+        postgresql:
+          pg_hba:
+          - hostnossl all postgres all reject
+          - local all all peer
+          - host all all all scram-sha-256
+          - hostssl replication standby all scram-sha-256
         sealed_failover_silence: 2
         synchronous_mode: quorum
     restapi:
@@ -72,7 +80,8 @@ stringData:
     {}
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
-  dcs.json: "{\"failsafe_mode\":true,\"helm_chart\":{\"defaults\":{\"postgresql\":{\"max_slot_wal_keep_percent\":25,\"pg_hba\":[\"local all all peer\",\"host all all all scram-sha-256\",\"host replication standby all scram-sha-256\"],\"use_pg_rewind\":true},\"sealed_failover_silence\":2,\"synchronous_mode\":\"quorum\"},\"members\":[\"tenant-a-0\",\"tenant-a-1\",\"tenant-a-2\"]}}"
+  dcs.json: "{\"failsafe_mode\":true,\"helm_chart\":{\"defaults\":{\"manage_synchronized_standby_slots\":true,\"postgresql\":{\"max_slot_wal_keep_percent\":25,\"pg_hba\":[\"hostnossl all postgres all reject\",\"local all all peer\",\"host all all all scram-sha-256\",\"hostssl replication standby all scram-sha-256\"],\"use_pg_rewind\":true},\"sealed_failover_silence\":2,\"synchronous_mode\":\"quorum\"},\"members\":[\"tenant-a-0\",\"tenant-a-1\",\"tenant-a-2\"]}}"
+
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -115,6 +124,7 @@ subjects:
 - kind: ServiceAccount
   name: "databases"
   namespace: "databases"
+
 ---
 # Source: patroni/templates/services.yaml
 # Routes clients to the primary.
@@ -193,6 +203,7 @@ spec:
     port: 8008
     targetPort: 8008
     protocol: TCP
+
 ---
 # Source: patroni/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -453,6 +464,7 @@ spec:
       resources:
         requests:
           storage: "1Gi"
+
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -460,7 +472,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: 'tenant-a-dcs-c1ef0f38'
+  name: 'tenant-a-dcs-cb51ccbc'
   labels:
     application: patroni
     cluster-name: "tenant-a"
@@ -474,7 +486,7 @@ spec:
         app.kubernetes.io/name: patroni-dcs
         patroni/client-of: "tenant-a"
       annotations:
-        patroni/dcs: "53c89418d90983dd"
+        patroni/dcs: "122ed029093c5a56"
     spec:
       restartPolicy: OnFailure
       serviceAccountName: "databases"
@@ -537,6 +549,7 @@ spec:
       - name: settings
         secret:
           secretName: 'tenant-a-settings'
+
 ---
 # Source: patroni/templates/switch-labels.yaml
 # Completes a change of the role label (see _labels.tpl). A rollback or an offline rendering cannot detect a change, so the Job always

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 988b1f64d35f2988
+# Rendered by scripts/render-charts from chart 7b3e6a7097cb287d
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -17,6 +17,7 @@ spec:
     matchLabels:
       application: patroni
       cluster-name: "demo"
+
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1
@@ -53,14 +54,20 @@ stringData:
           applied:
             failsafe_mode: true
             synchronous_cross_site: prefer_remote
-            synchronous_mode: true
           members:
           - demo-0
           - demo-1
           - demo-2
+        manage_synchronized_standby_slots: true
+        postgresql:
+          pg_hba:
+          - hostnossl all postgres all reject
+          - local all all peer
+          - host all all all scram-sha-256
+          - hostssl replication standby all scram-sha-256
         sealed_failover_silence: 2
         synchronous_cross_site: prefer_remote
-        synchronous_mode: true
+        synchronous_mode: quorum
     restapi:
       certfile: /etc/certificates/tls.crt
       keyfile: /etc/certificates/tls.key
@@ -86,7 +93,8 @@ stringData:
     {}
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
   # After a site switchover, reapplying standby_cluster would demote the primary.
-  dcs.json: "{\"failsafe_mode\":true,\"helm_chart\":{\"defaults\":{\"postgresql\":{\"max_slot_wal_keep_percent\":25,\"pg_hba\":[\"local all all peer\",\"host all all all scram-sha-256\",\"host replication standby all scram-sha-256\"],\"use_pg_rewind\":true},\"sealed_failover_silence\":2,\"synchronous_mode\":\"quorum\"},\"members\":[\"demo-0\",\"demo-1\",\"demo-2\"]},\"synchronous_cross_site\":\"prefer_remote\",\"synchronous_mode\":true}"
+  dcs.json: "{\"failsafe_mode\":true,\"helm_chart\":{\"defaults\":{\"manage_synchronized_standby_slots\":true,\"postgresql\":{\"max_slot_wal_keep_percent\":25,\"pg_hba\":[\"hostnossl all postgres all reject\",\"local all all peer\",\"host all all all scram-sha-256\",\"hostssl replication standby all scram-sha-256\"],\"use_pg_rewind\":true},\"sealed_failover_silence\":2,\"synchronous_mode\":\"quorum\"},\"members\":[\"demo-0\",\"demo-1\",\"demo-2\"]},\"synchronous_cross_site\":\"prefer_remote\"}"
+
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -129,6 +137,7 @@ subjects:
 - kind: ServiceAccount
   name: "demo"
   namespace: "databases"
+
 ---
 # Source: patroni/templates/services.yaml
 # Routes clients to the primary.
@@ -207,6 +216,7 @@ spec:
     port: 8008
     targetPort: 8008
     protocol: TCP
+
 ---
 # Source: patroni/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -518,6 +528,7 @@ spec:
       resources:
         requests:
           storage: "5Gi"
+
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
@@ -525,7 +536,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: 'demo-dcs-4515def0'
+  name: 'demo-dcs-848bc305'
   labels:
     application: patroni
     cluster-name: "demo"
@@ -539,7 +550,7 @@ spec:
         app.kubernetes.io/name: patroni-dcs
         patroni/client-of: "demo"
       annotations:
-        patroni/dcs: "5ee4eaf52e42cfcc"
+        patroni/dcs: "4ee13ba70452d86a"
     spec:
       restartPolicy: OnFailure
       serviceAccountName: "demo"
@@ -602,6 +613,7 @@ spec:
       - name: settings
         secret:
           secretName: 'demo-settings'
+
 ---
 # Source: patroni/templates/switch-labels.yaml
 # Completes a change of the role label (see _labels.tpl). A rollback or an offline rendering cannot detect a change, so the Job always

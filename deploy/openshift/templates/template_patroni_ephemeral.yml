@@ -1,5 +1,5 @@
-# The Helm chart's design as an OpenShift template, with ConfigMaps as the DCS (docs/openshift.md).
-# The two templates differ only in their names, their defaults and the data volume. Change them together.
+# Generated from the Helm chart by scripts/render-manifests. Do not edit.
+---
 apiVersion: template.openshift.io/v1
 kind: Template
 metadata:
@@ -7,14 +7,11 @@ metadata:
   annotations:
     openshift.io/display-name: PostgreSQL with automatic failover (ephemeral storage)
     description: Three PostgreSQL servers for tests, managed by patroni-swift. Deleting all pods deletes the data.
-    openshift.io/long-description: >-
-      Creates one primary and two replicas, a Service for each role, and a Secret with the passwords. If the primary fails, a replica
-      is promoted. The image "patroni" must already be in the internal registry.
+    openshift.io/long-description: Creates one primary and two replicas, a Service for each role, and a Secret with the passwords. If the primary fails, a replica is promoted. The image "patroni" must already be in the internal registry.
     iconClass: icon-postgresql
     tags: database,postgresql
 labels:
   template: patroni-pgsql-ephemeral
-
 parameters:
 - name: PATRONI_CLUSTER_NAME
   displayName: Cluster name
@@ -38,7 +35,7 @@ parameters:
   value: 512Mi
 - name: PATRONI_PRIMARY_SERVICE_NAME
   displayName: Read-write Service
-  description: Routes clients to the primary.
+  description: Routes clients to the primary. The TLS certificate is issued for this name.
   value: patroni-ephemeral-primary
 - name: PATRONI_MASTER_SERVICE_NAME
   displayName: Second read-write Service
@@ -75,36 +72,113 @@ parameters:
   description: Generated if empty. For an existing cluster, pass the current password.
   generate: expression
   from: '[a-zA-Z0-9]{24}'
-
+- name: PATRONI_RESTAPI_USERNAME
+  displayName: REST API user
+  description: Changes through the REST API require this username.
+  value: patroni
+- name: PATRONI_RESTAPI_PASSWORD
+  displayName: Password of the REST API user
+  description: Generated if empty. For an existing cluster, pass the current password.
+  generate: expression
+  from: '[a-zA-Z0-9]{24}'
 objects:
 - apiVersion: v1
   kind: ServiceAccount
   metadata:
     name: ${SERVICE_ACCOUNT}
-    labels: &cluster
+    labels:
       application: ${APPLICATION_NAME}
       cluster-name: ${PATRONI_CLUSTER_NAME}
-
+- apiVersion: v1
+  kind: Secret
+  metadata:
+    name: ${PATRONI_CLUSTER_NAME}
+    labels:
+      application: ${APPLICATION_NAME}
+      cluster-name: ${PATRONI_CLUSTER_NAME}
+  type: Opaque
+  stringData:
+    superuser-password: ${PATRONI_SUPERUSER_PASSWORD}
+    replication-password: ${PATRONI_REPLICATION_PASSWORD}
+    restapi-password: ${PATRONI_RESTAPI_PASSWORD}
+    admin-password: ${PATRONI_ADMIN_PASSWORD}
+- apiVersion: v1
+  kind: Secret
+  metadata:
+    name: ${PATRONI_CLUSTER_NAME}-settings
+    labels:
+      application: ${APPLICATION_NAME}
+      cluster-name: ${PATRONI_CLUSTER_NAME}
+  type: Opaque
+  stringData:
+    1-chart.yml: |
+      bootstrap:
+        dcs:
+          failsafe_mode: true
+          manage_synchronized_standby_slots: true
+          postgresql:
+            pg_hba:
+            - hostnossl all "${PATRONI_SUPERUSER_USERNAME}" all reject
+            - local all all peer
+            - host all all all scram-sha-256
+            - hostssl replication "${PATRONI_REPLICATION_USERNAME}" all scram-sha-256
+          sealed_failover_silence: 2
+          synchronous_mode: quorum
+      restapi:
+        certfile: /etc/certificates/tls.crt
+        keyfile: /etc/certificates/tls.key
+        cafile: /etc/certificates/ca.crt
+      # With a client certificate, the agent verifies the other member's certificate against the CA. `insecure` skips only the host
+      # name check, because pod addresses change.
+      ctl:
+        insecure: true
+        cacert: /etc/certificates/ca.crt
+        certfile: /etc/certificates/tls.crt
+        keyfile: /etc/certificates/tls.key
+      postgresql:
+        pg_hba_admits_members: true
+        parameters:
+          ssl: 'on'
+          ssl_cert_file: /etc/certificates/tls.crt
+          ssl_key_file: /etc/certificates/tls.key
 - apiVersion: rbac.authorization.k8s.io/v1
   kind: Role
   metadata:
     name: ${SERVICE_ACCOUNT}
-    labels: *cluster
+    labels:
+      application: ${APPLICATION_NAME}
+      cluster-name: ${PATRONI_CLUSTER_NAME}
   rules:
-  # The DCS. Only `patronictl remove` requires delete and deletecollection.
-  - apiGroups: ['']
-    resources: [configmaps]
-    verbs: [create, get, list, patch, update, watch, delete, deletecollection]
-  # Each member publishes its state and role on its pod.
-  - apiGroups: ['']
-    resources: [pods]
-    verbs: [get, list, patch, update, watch]
-
+  - apiGroups:
+    - ''
+    resources:
+    - configmaps
+    verbs:
+    - create
+    - get
+    - list
+    - patch
+    - update
+    - watch
+    - delete
+    - deletecollection
+  - apiGroups:
+    - ''
+    resources:
+    - pods
+    verbs:
+    - get
+    - list
+    - patch
+    - update
+    - watch
 - apiVersion: rbac.authorization.k8s.io/v1
   kind: RoleBinding
   metadata:
     name: ${SERVICE_ACCOUNT}
-    labels: *cluster
+    labels:
+      application: ${APPLICATION_NAME}
+      cluster-name: ${PATRONI_CLUSTER_NAME}
   roleRef:
     apiGroup: rbac.authorization.k8s.io
     kind: Role
@@ -112,206 +186,340 @@ objects:
   subjects:
   - kind: ServiceAccount
     name: ${SERVICE_ACCOUNT}
-
-- apiVersion: v1
-  kind: Secret
-  metadata:
-    name: ${PATRONI_CLUSTER_NAME}
-    labels: *cluster
-  type: Opaque
-  stringData:
-    superuser-password: ${PATRONI_SUPERUSER_PASSWORD}
-    replication-password: ${PATRONI_REPLICATION_PASSWORD}
-    admin-password: ${PATRONI_ADMIN_PASSWORD}
-
-# These three Services route clients to the primary.
 - apiVersion: v1
   kind: Service
   metadata:
     name: ${PATRONI_CLUSTER_NAME}
-    labels: *cluster
-  spec: &primary
-    # Only the label decides. A pod on a NotReady node is marked as not ready, even if its primary is still accepting writes.
+    labels:
+      application: ${APPLICATION_NAME}
+      cluster-name: ${PATRONI_CLUSTER_NAME}
+  spec:
+    type: ClusterIP
     publishNotReadyAddresses: true
     selector:
       application: ${APPLICATION_NAME}
       cluster-name: ${PATRONI_CLUSTER_NAME}
       role: primary
     ports:
-    - {port: 5432, targetPort: 5432}
+    - port: 5432
+      targetPort: 5432
+      protocol: TCP
 - apiVersion: v1
   kind: Service
   metadata:
     name: ${PATRONI_PRIMARY_SERVICE_NAME}
-    labels: *cluster
-  spec: *primary
+    labels:
+      application: ${APPLICATION_NAME}
+      cluster-name: ${PATRONI_CLUSTER_NAME}
+    annotations:
+      service.beta.openshift.io/serving-cert-secret-name: ${PATRONI_CLUSTER_NAME}-tls
+  spec:
+    type: ClusterIP
+    publishNotReadyAddresses: true
+    selector:
+      application: ${APPLICATION_NAME}
+      cluster-name: ${PATRONI_CLUSTER_NAME}
+      role: primary
+    ports:
+    - port: 5432
+      targetPort: 5432
+      protocol: TCP
 - apiVersion: v1
   kind: Service
   metadata:
     name: ${PATRONI_MASTER_SERVICE_NAME}
-    labels: *cluster
-  spec: *primary
-
-# Routes clients to the replicas.
+    labels:
+      application: ${APPLICATION_NAME}
+      cluster-name: ${PATRONI_CLUSTER_NAME}
+  spec:
+    type: ClusterIP
+    publishNotReadyAddresses: true
+    selector:
+      application: ${APPLICATION_NAME}
+      cluster-name: ${PATRONI_CLUSTER_NAME}
+      role: primary
+    ports:
+    - port: 5432
+      targetPort: 5432
+      protocol: TCP
 - apiVersion: v1
   kind: Service
   metadata:
     name: ${PATRONI_REPLICA_SERVICE_NAME}
-    labels: *cluster
+    labels:
+      application: ${APPLICATION_NAME}
+      cluster-name: ${PATRONI_CLUSTER_NAME}
   spec:
+    type: ClusterIP
     selector:
       application: ${APPLICATION_NAME}
       cluster-name: ${PATRONI_CLUSTER_NAME}
       role: replica
     ports:
-    - {port: 5432, targetPort: 5432}
-
-# Gives every pod a DNS name.
+    - port: 5432
+      targetPort: 5432
+      protocol: TCP
 - apiVersion: v1
   kind: Service
   metadata:
     name: ${APPLICATION_NAME}-pods
-    labels: *cluster
+    labels:
+      application: ${APPLICATION_NAME}
+      cluster-name: ${PATRONI_CLUSTER_NAME}
   spec:
     clusterIP: None
     publishNotReadyAddresses: true
-    selector: *cluster
+    selector:
+      application: ${APPLICATION_NAME}
+      cluster-name: ${PATRONI_CLUSTER_NAME}
     ports:
-    - {name: postgresql, port: 5432, targetPort: 5432}
-    - {name: patroni, port: 8008, targetPort: 8008}
-
+    - name: postgresql
+      port: 5432
+      targetPort: 5432
+      protocol: TCP
+    - name: patroni
+      port: 8008
+      targetPort: 8008
+      protocol: TCP
 - apiVersion: apps/v1
   kind: StatefulSet
   metadata:
     name: ${APPLICATION_NAME}
-    labels: *cluster
+    labels:
+      application: ${APPLICATION_NAME}
+      cluster-name: ${PATRONI_CLUSTER_NAME}
   spec:
     replicas: 3
     serviceName: ${APPLICATION_NAME}-pods
-    # After a full outage, the pods must start in parallel, because the member that can become leader might be any of them.
     podManagementPolicy: Parallel
-    # deploy/kubernetes/roll replaces outdated pods.
-    updateStrategy: {type: OnDelete}
+    updateStrategy:
+      type: OnDelete
     selector:
-      matchLabels: *cluster
+      matchLabels:
+        application: ${APPLICATION_NAME}
+        cluster-name: ${PATRONI_CLUSTER_NAME}
     template:
       metadata:
-        labels: *cluster
-      # The pod has no securityContext, because the SCC assigns the user, the groups and the seccomp profile.
+        labels:
+          application: ${APPLICATION_NAME}
+          cluster-name: ${PATRONI_CLUSTER_NAME}
       spec:
         serviceAccountName: ${SERVICE_ACCOUNT}
         terminationGracePeriodSeconds: 120
-        # These are only preferences, so the members also start if there are fewer than three nodes.
-        topologySpreadConstraints:
-        - topologyKey: kubernetes.io/hostname
-          maxSkew: 1
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels: *cluster
         affinity:
           podAntiAffinity:
             preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
+            - podAffinityTerm:
+                labelSelector:
+                  matchLabels:
+                    application: ${APPLICATION_NAME}
+                    cluster-name: ${PATRONI_CLUSTER_NAME}
                 topologyKey: kubernetes.io/hostname
+              weight: 100
+            - podAffinityTerm:
                 labelSelector:
-                  matchLabels: *cluster
-            - weight: 25
-              podAffinityTerm:
+                  matchLabels:
+                    application: ${APPLICATION_NAME}
+                    cluster-name: ${PATRONI_CLUSTER_NAME}
                 topologyKey: topology.kubernetes.io/zone
-                labelSelector:
-                  matchLabels: *cluster
+              weight: 25
+        topologySpreadConstraints:
+        - labelSelector:
+            matchLabels:
+              application: ${APPLICATION_NAME}
+              cluster-name: ${PATRONI_CLUSTER_NAME}
+          maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
         initContainers:
-        # The volume's mount point belongs to root, so the data directory is a private subdirectory.
         - name: fix-perms
           image: image-registry.openshift-image-registry.svc:5000/${NAMESPACE}/patroni:latest
           imagePullPolicy: IfNotPresent
           command:
           - sh
           - -ec
-          # It does not create the data directory, which is absent while a restore or an upgrade is replacing it.
           - |
-            mkdir -p /home/postgres/pgdata/pgroot
-            [ ! -d /home/postgres/pgdata/pgroot/data ] || chmod 0700 /home/postgres/pgdata/pgroot/data
+            root=/home/postgres/pgdata/pgroot
+            mkdir -p $root
+            for directory in $root $root/data; do
+              [ ! -d $directory ] || { [ -r $directory ] && [ -w $directory ] && [ -x $directory ]; } || {
+                echo "cannot use \"$directory\": it is owned by UID $(stat -c %u $directory), and the pod runs as UID $(id -u)"
+                echo 'HINT: Restore the previous user, or also change the value "group". Kubernetes then grants access, if the volume supports fsGroup.'
+                exit 1
+              }
+            done
+            cd $root
+            [ ! -d data ] || [ -O data ] || mv -T data data.previous-owner
+            if [ -d data.previous-owner ]; then
+              echo "taking over the data directory from UID $(stat -c %u data.previous-owner)"
+              mkdir -p data.new-owner
+              find data.previous-owner -mindepth 1 -maxdepth 1 -exec mv -t data.new-owner {} +
+              rmdir data.previous-owner
+            fi
+            if [ -d data.new-owner ]; then
+              mv -T data.new-owner data
+              sync .
+              [ -O data ] || { echo 'the UID has changed again, so the container restarts'; exit 1; }
+            fi
+            [ ! -d data ] || chmod 0700 data
           terminationMessagePolicy: FallbackToLogsOnError
-          securityContext: &unprivileged
+          securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
-          resources: &resources
+            capabilities:
+              drop:
+              - ALL
+          resources:
             limits:
               memory: ${MEMORY_LIMIT}
           volumeMounts:
-          - {name: '${APPLICATION_NAME}', mountPath: /home/postgres/pgdata}
+          - name: ${APPLICATION_NAME}
+            mountPath: /home/postgres/pgdata
         containers:
         - name: ${APPLICATION_NAME}
           image: image-registry.openshift-image-registry.svc:5000/${NAMESPACE}/patroni:latest
           imagePullPolicy: IfNotPresent
-          securityContext: *unprivileged
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop:
+              - ALL
           ports:
-          - {name: patroni, containerPort: 8008}
-          - {name: postgresql, containerPort: 5432}
+          - name: patroni
+            containerPort: 8008
+            protocol: TCP
+          - name: postgresql
+            containerPort: 5432
+            protocol: TCP
           readinessProbe:
-            httpGet: {path: /readiness, port: 8008}
+            httpGet:
+              scheme: HTTPS
+              path: /readiness
+              port: 8008
             periodSeconds: 2
             timeoutSeconds: 3
-          # The REST API does not start until the member has reached the API server.
+            failureThreshold: 3
           startupProbe:
-            httpGet: {path: /liveness, port: 8008}
+            httpGet:
+              scheme: HTTPS
+              path: /liveness
+              port: 8008
             periodSeconds: 1
             timeoutSeconds: 5
             failureThreshold: 3600
           livenessProbe:
-            httpGet: {path: /liveness, port: 8008}
+            httpGet:
+              scheme: HTTPS
+              path: /liveness
+              port: 8008
             periodSeconds: 10
             timeoutSeconds: 5
+            failureThreshold: 3
           env:
-          # The cluster and its DCS.
+          - name: PATRONI_KUBERNETES_POD_IP
+            valueFrom:
+              fieldRef:
+                fieldPath: status.podIP
           - name: PATRONI_SCOPE
             value: ${PATRONI_CLUSTER_NAME}
-          - name: PATRONI_KUBERNETES_LABELS
-            value: '{application: ${APPLICATION_NAME}, cluster-name: ${PATRONI_CLUSTER_NAME}}'
           - name: PATRONI_KUBERNETES_NAMESPACE
-            valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
-          # This setting takes effect only after deploy/kubernetes/api-servers.yaml has been applied.
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.namespace
           - name: PATRONI_KUBERNETES_BYPASS_API_SERVICE
             value: 'true'
-          # This member.
+          - name: PATRONI_KUBERNETES_USE_ENDPOINTS
+            value: 'false'
+          - name: PATRONI_KUBERNETES_LABELS
+            value: '{application: ${APPLICATION_NAME}, cluster-name: ${PATRONI_CLUSTER_NAME}}'
+          - name: PATRONI_KUBERNETES_LEADER_LABEL_VALUE
+            value: primary
+          - name: PATRONI_KUBERNETES_STANDBY_LEADER_LABEL_VALUE
+            value: primary
+          - name: PATRONI_KUBERNETES_FOLLOWER_LABEL_VALUE
+            value: replica
+          - name: PATRONI_SUPERUSER_USERNAME
+            value: ${PATRONI_SUPERUSER_USERNAME}
+          - name: PATRONI_SUPERUSER_PASSWORD
+            valueFrom:
+              secretKeyRef:
+                name: ${PATRONI_CLUSTER_NAME}
+                key: superuser-password
+          - name: PATRONI_REPLICATION_USERNAME
+            value: ${PATRONI_REPLICATION_USERNAME}
+          - name: PATRONI_REPLICATION_PASSWORD
+            valueFrom:
+              secretKeyRef:
+                name: ${PATRONI_CLUSTER_NAME}
+                key: replication-password
+          - name: PATRONI_ADMIN_USERNAME
+            value: ${PATRONI_ADMIN_USERNAME}
+          - name: PATRONI_ADMIN_PASSWORD
+            valueFrom:
+              secretKeyRef:
+                name: ${PATRONI_CLUSTER_NAME}
+                key: admin-password
+          - name: PATRONI_RESTAPI_USERNAME
+            value: ${PATRONI_RESTAPI_USERNAME}
+          - name: PATRONI_RESTAPI_PASSWORD
+            valueFrom:
+              secretKeyRef:
+                name: ${PATRONI_CLUSTER_NAME}
+                key: restapi-password
           - name: PATRONI_NAME
-            valueFrom: {fieldRef: {fieldPath: metadata.name}}
-          - name: PATRONI_KUBERNETES_POD_IP
-            valueFrom: {fieldRef: {fieldPath: status.podIP}}
-          - name: PATRONI_RESTAPI_LISTEN
-            value: '*:8008'
-          - name: PATRONI_POSTGRESQL_LISTEN
-            value: '*:5432'
+            valueFrom:
+              fieldRef:
+                fieldPath: metadata.name
           - name: PATRONI_POSTGRESQL_DATA_DIR
             value: /home/postgres/pgdata/pgroot/data
           - name: PATRONI_POSTGRESQL_PGPASS
             value: /run/patroni/pgpass
-          # The PostgreSQL roles.
-          - name: PATRONI_SUPERUSER_USERNAME
-            value: ${PATRONI_SUPERUSER_USERNAME}
-          - name: PATRONI_SUPERUSER_PASSWORD
-            valueFrom: {secretKeyRef: {name: '${PATRONI_CLUSTER_NAME}', key: superuser-password}}
-          - name: PATRONI_REPLICATION_USERNAME
-            value: ${PATRONI_REPLICATION_USERNAME}
-          - name: PATRONI_REPLICATION_PASSWORD
-            valueFrom: {secretKeyRef: {name: '${PATRONI_CLUSTER_NAME}', key: replication-password}}
-          - name: PATRONI_ADMIN_USERNAME
-            value: ${PATRONI_ADMIN_USERNAME}
-          - name: PATRONI_ADMIN_PASSWORD
-            valueFrom: {secretKeyRef: {name: '${PATRONI_CLUSTER_NAME}', key: admin-password}}
-          resources: *resources
+          - name: PATRONI_POSTGRESQL_LISTEN
+            value: '*:5432'
+          - name: PATRONI_RESTAPI_LISTEN
+            value: '*:8008'
+          resources:
+            limits:
+              memory: ${MEMORY_LIMIT}
           volumeMounts:
-          - {name: '${APPLICATION_NAME}', mountPath: /home/postgres/pgdata}
-          - {name: run, mountPath: /run/patroni}
-          - {name: socket, mountPath: /run/postgresql}
-          - {name: tmp, mountPath: /tmp}
-          - {name: shm, mountPath: /dev/shm}
+          - name: ${APPLICATION_NAME}
+            mountPath: /home/postgres/pgdata
+          - name: run
+            mountPath: /run/patroni
+          - name: socket
+            mountPath: /run/postgresql
+          - name: tmp
+            mountPath: /tmp
+          - name: shm
+            mountPath: /dev/shm
+          - name: settings
+            mountPath: /etc/patroni
+          - name: certificates
+            mountPath: /etc/certificates
         volumes:
-        - {name: '${APPLICATION_NAME}', emptyDir: {}}
-        - {name: run, emptyDir: {}}
-        - {name: socket, emptyDir: {}}
-        - {name: tmp, emptyDir: {}}
-        - {name: shm, emptyDir: {medium: Memory}}
+        - name: ${APPLICATION_NAME}
+          emptyDir: {}
+        - name: run
+          emptyDir: {}
+        - name: socket
+          emptyDir: {}
+        - name: tmp
+          emptyDir: {}
+        - name: shm
+          emptyDir:
+            medium: Memory
+        - name: settings
+          secret:
+            secretName: ${PATRONI_CLUSTER_NAME}-settings
+        - name: certificates
+          projected:
+            defaultMode: 288
+            sources:
+            - secret:
+                name: ${PATRONI_CLUSTER_NAME}-tls
+            - configMap:
+                name: openshift-service-ca.crt
+                items:
+                - key: service-ca.crt
+                  path: ca.crt

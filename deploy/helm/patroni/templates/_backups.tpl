@@ -64,6 +64,17 @@ keep_days: {{ $isInDays | ternary .keepFull (mul (sub .keepFull 1) .fullEveryDay
 {{- end }}
 {{- end -}}
 
+{{/*
+Makes pgBackRest refuse to work without a passphrase, which the chart cannot see. It is an environment variable because
+backups.existingSecret might set the same option, and pgBackRest rejects an option that two files set.
+*/}}
+{{- define "patroni.backupCipher" -}}
+{{- if and .Values.backups.enabled .Values.backups.s3.bucket (eq .Values.backups.s3.encryption "passphrase") -}}
+- name: PGBACKREST_REPO1_CIPHER_TYPE
+  value: aes-256-cbc
+{{- end -}}
+{{- end -}}
+
 {{- define "patroni.backupMounts" -}}
 - name: pgbackrest
   mountPath: /etc/pgbackrest/conf.d
@@ -107,6 +118,7 @@ keep_days: {{ $isInDays | ternary .keepFull (mul (sub .keepFull 1) .fullEveryDay
   {{- include "patroni.restapiVariables" . | nindent 2 }}
   - name: PGBACKREST_STANZA
     value: {{ include "patroni.stanza" . | quote }}
+  {{- with include "patroni.backupCipher" . }}{{- . | nindent 2 }}{{- end }}
   # Connect over TCP, as the agent does, because pg_hba might have no rule for Unix sockets.
   - name: PGHOST
     value: localhost

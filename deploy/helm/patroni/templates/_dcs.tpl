@@ -12,19 +12,24 @@ that the values no longer contain.
 {{- toJson $dcs -}}
 {{- end -}}
 
-{{/* The settings of a new cluster without `dcs`. Those under `postgresql` come from the image's entrypoint. */}}
+{{/* The settings of a new cluster without `dcs`. Those under `postgresql`, except `pg_hba`, come from the image's entrypoint. */}}
 {{- define "patroni.defaultDcs" -}}
 {{- $method := "scram-sha-256" -}}
 {{- range .Values.env }}{{ if and (eq .name "PATRONI_HBA_METHOD") .value }}{{ $method = .value }}{{ end }}{{ end -}}
+{{- $tls := ne (include "patroni.tls" .) "none" -}}
 synchronous_mode: quorum
+manage_synchronized_standby_slots: true
 sealed_failover_silence: 2
 postgresql:
   use_pg_rewind: true
   max_slot_wal_keep_percent: 25
   pg_hba:
+  {{- if $tls }}
+  - {{ printf "hostnossl all %s all reject" (include "patroni.hbaRole" .Values.superuser) | quote }}
+  {{- end }}
   - local all all peer
   - {{ print "host all all all " $method | quote }}
-  - {{ printf "host replication %s all %s" .Values.replicationUser $method | quote }}
+  - {{ printf "%s replication %s all %s" ($tls | ternary "hostssl" "host") (include "patroni.hbaRole" .Values.replicationUser) $method | quote }}
 {{- end -}}
 
 {{- define "patroni.memberNames" -}}
@@ -49,9 +54,8 @@ postgresql:
 {{- define "patroni.initialDcs" -}}
 {{- $applied := include "patroni.appliedDcs" . | fromJson -}}
 {{- $dcs := mergeOverwrite (deepCopy .Values.dcs) (deepCopy $applied) -}}
-{{- range $name, $value := pick (include "patroni.defaultDcs" . | fromYaml) "synchronous_mode" "sealed_failover_silence" -}}
-{{- if not (hasKey $dcs $name) }}{{ $_ := set $dcs $name $value }}{{ end -}}
-{{- end -}}
+{{- $defaults := include "patroni.defaultDcs" . | fromYaml -}}
+{{- include "patroni.fill" (dict "into" $dcs "from" (set $defaults "postgresql" (pick $defaults.postgresql "pg_hba"))) -}}
 {{- if .Values.applyDcs -}}
 {{- $_ := set $dcs "helm_chart" (dict "members" (include "patroni.memberNames" . | fromJsonArray) "applied" $applied) -}}
 {{- else if $applied -}}

@@ -69,7 +69,7 @@ Without access to Kubernetes, nothing is checked.
 {{- $isOK := or (empty $old) (and (empty $new) (ne $source "chart")) -}}
 {{- range $new -}}{{- $isOK = or $isOK (has . $old) -}}{{- end -}}
 {{- if not $isOK -}}
-{{- printf "cannot change the certificate from the Secret %q to %q, because it has a different CA, and the members could not switch over during the rollout. HINT: Put both CA certificates into ca.crt of both Secrets, or upgrade with tls.from: none first." (first $mounted) $name | fail -}}
+{{- printf "cannot change the certificate from the Secret %q to %q, because it has a different CA, and the members could not switch over during the rollout. HINT: Put both CA certificates into ca.crt of both Secrets, or first turn off TLS as described under \"Certificates\" in docs/kubernetes-operations.md." (first $mounted) $name | fail -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

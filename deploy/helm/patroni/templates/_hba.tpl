@@ -1,3 +1,8 @@
+{{/* A role's name as a field of `pg_hba`. */}}
+{{- define "patroni.hbaRole" -}}
+{{- regexMatch `^[-\w]+$` . | ternary . (replace `"` `""` . | printf `"%s"`) -}}
+{{- end -}}
+
 {{/* The lines of the `pg_hba` that the values enforce, as a JSON array. The local configuration takes precedence. */}}
 {{- define "patroni.hbaLines" -}}
 {{- $lines := list -}}

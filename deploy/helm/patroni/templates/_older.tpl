@@ -63,7 +63,7 @@ passwords: {restapi: ''}
 tls: {from: '', secretName: '', issuer: {name: '', kind: Issuer}}
 backups:
   enabled: false
-  s3: {bucket: '', endpoint: '', region: us-east-1, uriStyle: path}
+  s3: {bucket: '', endpoint: '', region: us-east-1, uriStyle: path, encryption: ''}
   claimName: ''
   existingSecret: ''
   hours: [1, 2, 3, 4]

@@ -5,6 +5,13 @@
 {{- if eq (empty .s3.bucket) (empty .claimName) }}
 {{- fail "backups require exactly one repository: set either backups.s3.bucket or backups.claimName" }}
 {{- end }}
+{{- if and .s3.bucket (not .s3.encryption) }}
+{{- fail "backups.s3.encryption is required. HINT: Set it to \"passphrase\", and put repo1-cipher-pass into backups.existingSecret. To store the backups unencrypted, or if the existing repository is unencrypted, set it to \"none\"." }}
+{{- end }}
+{{- $hasPassphrase := or .existingSecret (get .settings "repo1-cipher-pass") (toJson $.Values.env | contains "PGBACKREST_REPO1_CIPHER_PASS") }}
+{{- if and (include "patroni.backupCipher" $) (not $hasPassphrase) }}
+{{- fail "backups.s3.encryption is \"passphrase\", but there is no passphrase. HINT: Set backups.existingSecret to a Secret whose configuration file sets repo1-cipher-pass." }}
+{{- end }}
 {{- if dig "backup" "repository" "" $.Values.dcs }}
 {{- fail "cannot use dcs.backup.repository together with backups.enabled. HINT: Remove one of the two." }}
 {{- end }}

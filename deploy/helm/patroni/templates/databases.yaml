@@ -49,6 +49,8 @@ spec:
 {{- $tls := ne (include "patroni.tls" .) "none" -}}
 {{- $definitions := dict "roles" $roles "databases" .Values.databases "isStandbyCluster" (not (empty .Values.dcs.standby_cluster)) -}}
 {{- $_ := set $definitions "hasPooler" .Values.pgbouncer.enabled -}}
+{{- $_ := set $definitions "hasTLS" $tls -}}
+{{- $_ := set $definitions "poolerHasTLS" (and $tls (ne (get .Values.pgbouncer.settings "client_tls_sslmode" | toString) "disable")) -}}
 metadata:
   labels:
     app.kubernetes.io/name: patroni-databases

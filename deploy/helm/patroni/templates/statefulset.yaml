@@ -174,6 +174,7 @@ spec:
         - name: PATRONI_WAL_DIR
           value: {{ include "patroni.walDirectory" . }}
         {{- end }}
+        {{- with include "patroni.backupCipher" . }}{{- . | nindent 8 }}{{- end }}
         - name: PATRONI_NAME
           valueFrom:
             fieldRef:
