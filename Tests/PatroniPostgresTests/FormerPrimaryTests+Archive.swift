@@ -73,6 +73,28 @@ extension FormerPrimaryTests {
         }
     }
 
+    @Test func `an incomplete copy in the archive does not replace the last segment`() async throws {
+        let crashed = try TestMember("crashed") { $0.recoveryConfiguration["restore_command"] = "cp ../%f %p" }
+        try await withMembers(crashed) {
+            try await crashed.bootstrap()
+            let segment = try #require(await crashed.value("SELECT pg_walfile_name(pg_create_restore_point('a'))"))
+            let (wal, data) = (crashed.server.files.walDirectory, crashed.server.files.dataDirectory)
+            try AtomicFile.write(
+                data.parent.appending(segment), FileReading.bytes(wal.appending(segment), limit: 1 << 25), mode: 0o644)
+            try await crashed.value("CREATE TABLE later AS SELECT 1 AS id")
+            try await crashed.crash()
+            let database = try await crashed.database()
+            try await database.server.postmaster.start(.standby(.nobody), timeout: .seconds(100))
+            try await eventually("the end of the start") {
+                await database.server.monitor.observe(leaderTimeline: nil, by: soon()).status.running != nil
+            }
+            let reservation = TimelineIDReservation(currentTimeline: Timeline(1), in: nil)
+            try await database.server.postmaster.promote(reservation, by: soon(60)) {}
+            try await crashed.value("CHECKPOINT; INSERT INTO later VALUES (2)")
+            #expect(try await crashed.value("SELECT sum(id) FROM later") == "3")
+        }
+    }
+
     @Test(arguments: [1, 255])
     func `an empty or failing archive causes no second replay`(status: Int) async throws {
         try await withFailover(losesCommit: false) { _ in

@@ -34,6 +34,9 @@ final class FormerPrimaryRecovery {
     private var fork: LSN?
     /// The server's timeline, and the newest one in the archive if the server has diverged from it.
     private var rejectedArchive: (own: Timeline, newest: Timeline)?
+    /// Whether the archive returns the last segment without all of its WAL, as from the `.partial` file of `pg_receivewal`.
+    /// PostgreSQL would replace the local segment with that file.
+    private var hasShorterArchivedSegment = false
 
     init(_ base: BaseComponents) { self.base = base }
 
@@ -170,8 +173,10 @@ final class FormerPrimaryRecovery {
     func prepareForPromotion() async throws(JobFailure) {
         let files = ServerFiles(base.instance.settings)
         let wasIsolated = await offPool { Self.isPending(in: files) }
-        await endIsolation()
-        guard wasIsolated, let (own, newest) = rejectedArchive, base.instance.version ?? .max < 140_000 else { return }
+        if !hasShorterArchivedSegment { await endIsolation() }
+        guard wasIsolated, let (own, newest) = rejectedArchive,
+            hasShorterArchivedSegment || base.instance.version ?? .max < 140_000
+        else { return }
         let wal = files.walDirectory
         let used = (own.next.rawValue...newest.rawValue).map { Timeline($0) }
         do throws(FileError) {
@@ -220,7 +225,9 @@ final class FormerPrimaryRecovery {
         do throws(JobFailure) {
             while let next = try await archivedHistory(after: newest?.timeline ?? own, using: command) { newest = next }
         } catch { return newest != nil }
-        return newest != nil ? true : await isSegmentArchived(at: end, on: own, using: command)
+        let isComplete = await archivedSegmentHasOwnWAL(upTo: end, on: own, using: command)
+        hasShorterArchivedSegment = isComplete == false
+        return newest != nil || isComplete == true
     }
 
     /// Returns the `restore_command` that the server would have without the isolation, or nil if that is unknown.
@@ -233,15 +240,21 @@ final class FormerPrimaryRecovery {
             by: base.time.now + .seconds(60))
     }
 
-    /// A primary cannot have archived its incomplete last segment, but this server might be a snapshot of one that has.
-    private func isSegmentArchived(at end: LSN, on own: Timeline, using command: String) async -> Bool {
+    /// Returns nil if the archive lacks the segment. A primary cannot have archived its incomplete last segment, but this
+    /// server might be a snapshot of one that has.
+    private func archivedSegmentHasOwnWAL(upTo end: LSN, on own: Timeline, using command: String) async -> Bool? {
         let files = ServerFiles(base.instance.settings)
         guard let size = await offPool({ try? WALDirectory(files.walDirectory, timelines: [own]).segmentSize }) else {
-            return false
+            return nil
         }
-        return await base.instance.binaries.isArchived(
-            WALRange(start: end, count: 1).segmentFileName(on: own, segmentSize: size), using: command,
-            in: files.dataDirectory, as: .archivedHistory, by: base.time.now + .seconds(60)) == true
+        let name = WALRange(start: end, count: 1).segmentFileName(on: own, segmentSize: size)
+        let length = Int(end.rawValue % size)
+        let read = { @Sendable (file: FilePath) in
+            (try? FileReading.readRange(of: file, from: max(0, length - 8192), count: min(length, 8192))) ?? []
+        }
+        return try? await base.instance.binaries.inspectArchivedFile(
+            name, using: command, in: files.dataDirectory, as: .archivedHistory, by: base.time.now + .seconds(60)
+        ) { FileReading.exists($0) ? read($0) == read(files.walDirectory.appending(name)) : nil }
     }
 
     private func compare(_ local: LocalWALEnd, with archived: (timeline: Timeline, history: TimelineHistory)?) {
