@@ -4,6 +4,7 @@ import Glibc
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
+import PatroniPorts
 import PatroniSupport
 import SystemPackage
 import TestSupport
@@ -140,6 +141,7 @@ import Testing
         var state: Character = "S"
         var wakeUps: UInt64 = 0
         var cpuTime = Duration.zero
+        var isWaitingForLWLock = false
     }
 
     private func sign(_ changes: Change..., failure: StatusFailure = .noResponse) -> SignOfLife? {
@@ -149,7 +151,7 @@ import Testing
             var process = ActivitySample.Process(
                 startTicks: 1, title: "postgres: shop: \(change.activity)", state: change.state,
                 voluntaryContextSwitches: 0,
-                cpuTime: .zero)
+                cpuTime: .zero, isWaitingForLWLock: change.isWaitingForLWLock)
             earlier.processes[pid] = process
             (process.voluntaryContextSwitches, process.cpuTime) = (change.wakeUps, change.cpuTime)
             later.processes[pid] = process
@@ -173,6 +175,40 @@ import Testing
     }
 
     private let reader = Change(activity: "app db [local] idle", wakeUps: 9)
+
+    @Test func `a short command is no sign of life while another backend is stuck on a lightweight lock`() {
+        #expect(sign(reader, Change(activity: "app db [local] SELECT", isWaitingForLWLock: true)) == nil)
+        #expect(
+            sign(reader, Change(activity: "app db [local] SELECT", wakeUps: 1, isWaitingForLWLock: true))
+                == .sessionsWorking)
+    }
+
+    @Test(arguments: [true, false]) func `a full server is unresponsive only after an unanswered query`(hangs: Bool)
+        async throws
+    {
+        let member = try TestMember("full") {
+            $0.hbaLines = ["local all all trust", "host all all 127.0.0.1/32 trust"]
+        }
+        try await withMembers(member) {
+            try await member.bootstrap()
+            let monitor = try await member.database().server.monitor
+            #expect(await monitor.observe(leaderTimeline: nil, by: soon()).status.isPrimary)
+            let agents = "FROM pg_stat_activity WHERE application_name LIKE 'Patroni%' AND pid <> pg_backend_pid()"
+            let signal = hangs ? "string_agg(pid::text, ',')" : "count(pg_terminate_backend(pid)) * 0"
+            let pids = try await member.value("SELECT \(signal) \(agents)")?.split(separator: ",").compactMap {
+                Int32($0)
+            }
+            let stopped = hangs ? pids ?? [] : []
+            for pid in stopped { kill(pid, SIGSTOP) }
+            defer { for pid in stopped { kill(pid, SIGCONT) } }
+            await time.sleep(until: time.now + .milliseconds(500))
+            var clients: [SQLConnection] = []
+            while let client = try? await SQLConnection.open(member.superuser, by: soon()) { clients.append(client) }
+            _ = await monitor.observe(leaderTimeline: nil, by: time.now + .seconds(1))
+            #expect(await monitor.observe(leaderTimeline: nil, by: soon()).status.isPrimary == !hangs)
+            for client in clients { await client.close() }
+        }
+    }
 
     @Test func `finished commands, long queries and logins count`() {
         #expect(sign(reader) == .sessionsWorking)

@@ -19,6 +19,9 @@ extension LoginRefusal {
         }
     }
 
+    /// Whether the connection slots, the backlog of the Unix socket or the processes are exhausted.
+    var isForLackOfRoom: Bool { cause == .connectionLimit || message.contains("Resource temporarily unavailable") }
+
     /// Returns whether the SQLSTATE means that the server cannot read its own files and therefore rejects every login.
     private static func isStorageFailure(_ sqlState: String) -> Bool { ["58030", "XX001", "XX002"].contains(sqlState) }
 }

@@ -18,6 +18,8 @@ struct FallbackStatusProbe: Sendable {
     var version: Int
     /// The last status that the same postmaster reported while it accepted the agent's login.
     var lastStatus: RunningServer?
+    /// Whether the server might be hung, so that only a response shows that it is running.
+    var requiresResponse: Bool
 
     /// Returns the server's status, or nil if it is not accepting connections or is a replica with an unknown LSN.
     func observe(_ refusal: LoginRefusal, by deadline: Moment, time: any TimeSource) async -> RunningServer? {
@@ -32,7 +34,7 @@ struct FallbackStatusProbe: Sendable {
         var identity = await identify(by: min(deadline, time.now + .milliseconds(500)), time)
         // A different system identifier means that the connection reached another server.
         if identity?.systemIdentifier != control.systemIdentifier { identity = nil }
-        if identity == nil, !isPrimary { return nil }
+        if identity == nil, !isPrimary || requiresResponse { return nil }
         let processes = await postmaster.children()
         let position =
             identity?.lsn

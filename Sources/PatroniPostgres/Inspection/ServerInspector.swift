@@ -32,6 +32,9 @@ package actor ServerInspector {
     private(set) var statusFailure = StatusFailure.noResponse
     /// Whether the most recent status query failed because its login has not completed.
     private(set) var hasLoginTimedOut = false
+    /// The postmaster that has left a status query unanswered, and has had no room for a connection since. Clients that
+    /// reconnect to a hung server take all its connections, so such a refusal is no response.
+    private(set) var unansweredPID: Int32?
     /// `recovery_min_apply_delay` as of the most recent status, or nil if replay is not delayed.
     private(set) var applyDelay: String?
 
@@ -95,6 +98,7 @@ package actor ServerInspector {
     ) async -> ServerStatus {
         guard let postmaster, !postmaster.hasExited else { return .stopped }
         (loginRefusal, statusFailure, hasLoginTimedOut, hasUnflushedCommits) = (nil, .noResponse, false, false)
+        let wasUnanswered = exchange(&unansweredPID, with: nil) == postmaster.pid
         // If there is no connection yet, postmaster.pid is checked first. A connection attempt to a starting server
         // would provide no more information.
         if connection == nil, await postmaster.status(by: deadline) == .starting { return .starting }
@@ -111,6 +115,8 @@ package actor ServerInspector {
             loginRefusal = LoginRefusal(error)
             statusFailure = StatusFailure(error)
             if case .cannotConnect(.timedOut, _) = error { hasLoginTimedOut = true }
+            let isUnanswered = if case .timedOut = error { true } else { hasLoginTimedOut }
+            if isUnanswered || wasUnanswered && loginRefusal?.isForLackOfRoom == true { unansweredPID = postmaster.pid }
             switch error {
             case .cannotConnect(.noServerListening, _), .cannotConnect(.startingOrStopping, _): return .starting
             case .cannotConnect, .server, .timedOut, .connectionLost, .cancelled:

@@ -15,6 +15,8 @@ struct ActivitySample: Sendable {
         /// The number of voluntary context switches, which increases whenever the process wakes up and waits again.
         var voluntaryContextSwitches: UInt64
         var cpuTime: Duration
+        /// Whether the process is waiting for a lightweight lock, whose semaphore is a futex.
+        var isWaitingForLWLock = false
     }
 
     var sampledAt: Moment
@@ -48,9 +50,14 @@ extension ActivitySample {
         if failure == .lockTimeout || pairs.contains(where: \.new.isLoginWaitingForLock) {
             return .agentSessionWaitingForLock
         }
-        if pairs.contains(where: { $0.new.hasWorked(since: $0.old, interval: sampledAt - earlier.sampledAt) }) {
+        if pairs.contains(where: { $0.new.isExecuting(since: $0.old, interval: sampledAt - earlier.sampledAt) }) {
             return .sessionsWorking
         }
+        // A pool's empty query needs no lock, and so succeeds while all other commands are stuck.
+        let isStuck = pairs.contains {
+            $0.new.isWaitingForLWLock && $0.new.voluntaryContextSwitches == $0.old.voluntaryContextSwitches
+        }
+        if !isStuck, pairs.contains(where: { $0.new.hasCompletedCommand(since: $0.old) }) { return .sessionsWorking }
         return pairs.contains(where: \.new.isAuthenticating) ? .loginInProgress : nil
     }
 
@@ -94,7 +101,7 @@ extension ActivitySample.Process {
         self.init(
             startTicks: entry.startTicksSinceBoot, title: title.trimmed, state: isFrozen ? "T" : entry.state,
             voluntaryContextSwitches: switches?.split(whereSeparator: \.isWhitespace).last.flatMap { UInt64($0) } ?? 0,
-            cpuTime: entry.cpuTime)
+            cpuTime: entry.cpuTime, isWaitingForLWLock: waitChannel?.contains("futex") == true)
     }
 
     /// Whether the process is a backend whose client is still logging in. Until a backend has read the startup packet,
@@ -107,15 +114,18 @@ extension ActivitySample.Process {
         title.hasSuffix(" startup waiting") || title.hasSuffix(" authentication waiting")
     }
 
-    /// Returns whether a client session has completed a command or is executing one. Wake-ups alone prove nothing,
-    /// because signals and retry loops also wake a stuck backend.
-    fileprivate func hasWorked(since old: Self, interval: Duration) -> Bool {
-        guard ServerProcess(pid: 0, title: title).isClientBackend else { return false }
+    private var isClientBackend: Bool { ServerProcess(pid: 0, title: title).isClientBackend }
+
+    fileprivate func isExecuting(since old: Self, interval: Duration) -> Bool {
         // Sessions that share a small CPU quota are runnable, but each gets almost no CPU time.
-        if state == "R" && old.state == "R" { return true }
-        if cpuTime - old.cpuTime >= max(.milliseconds(30), interval / 20) { return true }
+        isClientBackend
+            && (state == "R" && old.state == "R" || cpuTime - old.cpuTime >= max(.milliseconds(30), interval / 20))
+    }
+
+    /// Wake-ups alone prove nothing, because signals and retry loops also wake a stuck backend.
+    fileprivate func hasCompletedCommand(since old: Self) -> Bool {
         // With update_process_title off, the title ends with the client's address: `[local]` or `10.0.0.7(4711)`.
-        return voluntaryContextSwitches > old.voluntaryContextSwitches
+        isClientBackend && voluntaryContextSwitches > old.voluntaryContextSwitches
             && [" idle", " idle in transaction", "]", ")"].contains(where: title.hasSuffix)
     }
 }
