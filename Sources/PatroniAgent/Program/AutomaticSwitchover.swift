@@ -86,21 +86,28 @@ struct AutomaticSwitchover: Sendable {
         }
     }
 
-    /// Returns the streaming candidates whose promotion would lose no slot and no virtual IP, best first.
+    /// Returns the streaming candidates whose promotion would lose no slot and no virtual IP, in the election's order of
+    /// preference.
     private func candidates(_ snapshot: StatusSnapshot) async -> [Member] {
         guard !snapshot.settings.isPaused, let cluster = snapshot.cluster else { return [] }
         let request = FailoverRequest(leader: snapshot.name, candidate: nil)
         let check = await HandoverCheck(request, in: cluster, snapshot.settings) {
             await backend.fetchJSON(HandoverCheck.endpoint, from: $0)
         }
+        func rank(_ member: Member) -> (Int, Int) {
+            (member.site == cluster.leaderMember?.site ? 1 : 0, member.tags.failoverPriority)
+        }
         return check.candidates.filter { $0.losses.isEmpty && $0.member.replicationState == "streaming" }
-            .map(\.member).sorted { $0.tags.failoverPriority > $1.tags.failoverPriority }
+            .map(\.member).sorted { rank($0) > rank($1) }
     }
 
     /// A checkpoint on a full volume crashes PostgreSQL, so the candidate must be ready for a failover that loses nothing.
     /// Asynchronous commits also need a clean shutdown, and so an unused WAL reserve on that volume.
     private func successorOfFullLeader(_ snapshot: StatusSnapshot) async -> Member? {
-        let reserve = WALReserve(await readSettings())
+        let settings = await readSettings()
+        // A switchover empties unlogged tables, whereas the space might return in time.
+        if await offPool({ UnloggedRelations.mightExist(in: settings.dataDirectory) }) { return nil }
+        let reserve = WALReserve(settings)
         guard await offPool({ reserve.isReleaseDue }) || snapshot.settings.isSynchronous else { return nil }
         guard let cluster = snapshot.cluster, let end = await backend.readPostgresStatus().status?.running?.position
         else { return nil }

@@ -72,7 +72,8 @@ struct RestoreStaging: Sendable {
         let previous = try? await undoSource().1.path
         let source = plan.request.target == nil ? previous : nil
         let found = await offPool {
-            [source, layout.dataDirectory].compactMap(\.self).first(where: Self.hasUnloggedRelations)
+            [source, layout.dataDirectory].compactMap(\.self).filter(FileReading.exists).first(
+                where: UnloggedRelations.mightExist)
         }
         guard let found else { return nil }
         return found == source
@@ -81,17 +82,6 @@ struct RestoreStaging: Sendable {
             directory first.
             """
             : "unlogged tables are empty after a restore, and also after its undo. HINT: To keep their rows, dump them first."
-    }
-
-    /// Only an unlogged relation has an init fork. This call blocks.
-    private static func hasUnloggedRelations(_ data: FilePath) -> Bool {
-        func entries(_ directory: FilePath) -> [FilePath] {
-            ((try? FileReading.entryNames(in: directory)) ?? []).map { directory.appending($0) }
-        }
-        let tablespaces = entries(data.appending("pg_tblspc")).flatMap(entries).filter { $0.fileName.hasPrefix("PG_") }
-        return ([data.appending("base")] + tablespaces).flatMap(entries).contains { database in
-            entries(database).contains { $0.fileName.hasSuffix("_init") }
-        }
     }
 
     /// Returns the cleanly shut down data, which is on `timeline` or a later timeline, and a summary for operators.

@@ -16,29 +16,13 @@ final class CleanShutdownExaminer {
 
     init(_ base: BaseComponents) { (instance, time) = (base.instance, base.time) }
 
-    /// Returns false if the directories cannot be listed. This call blocks.
-    nonisolated static func lacksUnloggedRelations(in data: FilePath) -> Bool {
-        func entries(_ directory: FilePath) throws(FileError) -> [FilePath] {
-            try FileReading.kind(directory) == .file
-                ? [] : FileReading.entryNames(in: directory).map(directory.appending)
-        }
-        do {
-            // A tablespace has one directory for each major version.
-            let roots =
-                try [data.appending("base")]
-                + entries(data.appending("pg_tblspc")).flatMap(entries)
-                .filter { $0.fileName.hasPrefix("PG_") }
-            return try !roots.flatMap(entries).contains { try entries($0).contains { $0.fileName.hasSuffix("_init") } }
-        } catch { return false }
-    }
-
     /// Returns nil if the server has to start as a replica.
     func continuation(after control: ControlData, by deadline: Moment) async -> TimelineContinuation? {
         if examination?.checkpoint != control.checkpoint {
             let (result, data) = (PendingValue<Bool>(), instance.settings.dataDirectory)
             examination = (control.checkpoint, result)
             Task {
-                let isWorthwhile = await !offPool { Self.lacksUnloggedRelations(in: data) }
+                let isWorthwhile = await offPool { UnloggedRelations.mightExist(in: data) }
                 result.resolve(isWorthwhile ? await archiveLacksLaterWAL(than: control) : false)
             }
         }
