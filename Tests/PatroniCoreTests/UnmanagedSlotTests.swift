@@ -35,6 +35,16 @@ import Testing
         #expect(rounds.review(capture, after: 1_000_000) == .init())
     }
 
+    @Test(arguments: [true, false]) func `the leader keeps an idle logical slot whose WAL is bounded`(isFollower: Bool)
+    {
+        var rounds = Rounds()
+        var (logical, physical) = (capture, ExistingSlot(name: "barman"))
+        (logical.isBounded, physical.isBounded, rounds.server.isFollower) = (true, true, isFollower)
+        rounds.review(logical, physical)
+        let dropped = rounds.review(logical, physical, after: 1000).droppableSlots
+        #expect(dropped == (isFollower ? ["barman", "capture"] : ["barman"]))
+    }
+
     @Test func `a new standby leader drops inactive logical slots at once, but only then`() {
         var rounds = Rounds()
         rounds.review()

@@ -2,6 +2,7 @@
 
 import PatroniClusterModel
 import PatroniDiagnostics
+import PatroniHA
 import PatroniSupport
 
 extension Assessment {
@@ -100,6 +101,9 @@ extension Assessment {
                 // A replica's failed login is reported as that replica's problem.
                 problem.subject != ClusterProblem.replicationLoginSubject || replicaProblems.isEmpty
             case .slotUnusable: !managedSlots.contains { $0.key == problem.subject }
+            // The copy of a permanent slot lags because the leader's does.
+            case .slotAbandoned:
+                member.isLeader || !PermanentSlots.logicalNames(in: facts.cluster).contains(problem.subject ?? "")
             case .checkFailed: !member.isLeader || outage == nil
             // Without a cause, the report of a full volume has the same information.
             case .diskFilling: directoryOnFullVolume(of: name) == nil || problem.subject != nil

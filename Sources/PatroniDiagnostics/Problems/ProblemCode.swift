@@ -47,6 +47,7 @@ package enum ProblemCode: String, Sendable, CaseIterable {
     case timelineGap = "timeline-gap"
     case backup
     case slotUnusable = "slot-unusable"
+    case slotAbandoned = "slot-abandoned"
     case invalidConfigurationFile = "invalid-configuration-file"
     case invalidParameter = "invalid-parameter"
     case collationMismatch = "collation-mismatch"
@@ -141,6 +142,8 @@ extension ProblemCode {
         case .archivingFails: Entry(.warning, "WAL archiving fails or hangs.", "runbooks/full-disk.md")
         case .timelineGap: Entry(.warning, "A streamed WAL archive lacks history files.", "split-brain.md#timelines")
         case .backup: Entry(.warning, "The built-in backups report a problem.", "backups.md")
+        case .slotAbandoned:
+            Entry(.warning, "A logical slot has no consumer, and retains much WAL.", "operations.md#replication-slots")
         case .slotUnusable: Entry(.warning, "A slot is missing or unusable.", "operations.md#replication-slots")
         case .invalidParameter: Entry(.warning, "A configured value is ignored or adjusted.", "changing-settings.md")
         case .invalidConfigurationFile: Entry(.warning, "A configuration file is invalid.", "changing-settings.md")

@@ -24,6 +24,8 @@ package struct ExistingSlot: Sendable, Hashable {
     package var catalogXmin: TransactionID?
     /// Whether the slot has the `failover` option, with which PostgreSQL manages it (HA-283).
     package var isFailover = false
+    /// Whether `max_slot_wal_keep_size` limits the WAL that the slot retains. False for an invalidated slot.
+    package var isBounded = false
 
     package init(
         name: String, kind: Kind = .physical, isActive: Bool = false, restartLSN: LSN? = nil,

@@ -5,7 +5,7 @@ import PatroniSupport
 
 /// Decides when to drop a replication slot that a user created. The slot is dropped only if it stays unused after
 /// PostgreSQL starts, the agent starts or maintenance mode ends. Patroni drops such slots only at those times (HA-289),
-/// and consumers rely on that. A warning is logged at least one round before the drop, except for
+/// and consumers rely on that. The leader never drops a logical slot whose WAL is bounded. A warning is logged at least one round before the drop, except for
 /// the logical slots of a new standby leader.
 package struct UnmanagedSlots: Sendable, Hashable {
     /// The state of the server during one round of slot management.
@@ -75,7 +75,7 @@ package struct UnmanagedSlots: Sendable, Hashable {
             if old == .noLongerManaged || managedSlotNames.contains(slot.name) {
                 state = .noLongerManaged
                 if old == .noLongerManaged { review.droppableSlots.insert(slot.name) }
-            } else if !slot.isActive, !slot.isNeededByPostgres(on: server) {
+            } else if !slot.isActive, !slot.isNeededByPostgres(on: server), !slot.isKeptForConsumer(on: server) {
                 if isAfterEvent {
                     state = .idle(since: now, position: position)
                 } else if case .idle(let since, let before)? = old, before == position {
@@ -102,12 +102,19 @@ package struct UnmanagedSlots: Sendable, Hashable {
             "\(unlisted) unless it is used within \(grace.wholeSeconds) s (sooner if another member becomes the leader)"
         case .kept where slot.isNeededByPostgres(on: server):
             "\(subject) was created by PostgreSQL for a subscription and retains WAL until the subscription drops it"
+        case .kept where slot.isKeptForConsumer(on: server):
+            "\(subject) is not listed in slots, so it will not survive a failover"
         case .kept: "\(unlisted) if it is unused after a restart or when maintenance mode ends"
         }
     }
 }
 
 extension ExistingSlot {
+    /// Whether the slot might have unread changes, and cannot fill the disk while its consumer is away.
+    fileprivate func isKeptForConsumer(on server: UnmanagedSlots.Server) -> Bool {
+        kind != .physical && isBounded && !server.isFollower
+    }
+
     /// Whether PostgreSQL itself needs the slot, as with a table synchronization slot
     /// (`pg_SUBSCRIPTION_sync_TABLE_SYSTEMID`). Such a slot is inactive during the table copy, and only the subscriber
     /// can determine when the copy is done. Before PostgreSQL 16, such a slot is unusable on a replica.

@@ -35,6 +35,14 @@ struct ServerChecks: Sendable {
                     message: "Replication slot \"\(slot)\" on \(name) has been invalidated.",
                     advice: "Drop the slot, create it again, and resynchronize its consumer."))
         }
+        for slot in (row["abandoned_slots"] ?? "").split(separator: ",") {
+            health.problems.append(
+                ClusterProblem(
+                    .slotAbandoned, on: name, about: String(slot),
+                    message: "Replication slot \"\(slot)\" on \(name) has no consumer, and retains WAL.",
+                    advice: "Start its consumer. If it will not return, drop the slot with pg_drop_replication_slot().")
+            )
+        }
         health.problems += [restrictionProblem(in: row), lockProblem(in: row)].compactMap(\.self)
         health.problems += try await stallProblems(since: rows)
         return checksumProblem(in: row)
@@ -47,6 +55,7 @@ struct ServerChecks: Sendable {
          current_setting('log_destination') ~* 'stderr|csvlog|jsonlog'
           AND current_setting('log_min_messages') NOT IN ('log', 'fatal', 'panic') AS logs_errors,
          EXISTS (\(StreamedArchive.clientsQuery)) AS has_archiver, (\(lostSlotsQuery)) AS lost_slots,
+         (\(abandonedSlotsQuery)) AS abandoned_slots,
          (\(restrictionQuery)) AS restriction, archive.*, blocker.*, checksums.*, wraparound.*, lag.*
         FROM (\(archiveQuery)) AS archive LEFT JOIN (\(blockerQuery)) AS blocker ON true
          LEFT JOIN (\(checksumQuery)) AS checksums ON true LEFT JOIN (\(WraparoundCheck.query)) AS wraparound ON true
@@ -92,6 +101,15 @@ struct ServerChecks: Sendable {
     private static let lostSlotsQuery = """
         SELECT string_agg(slot_name, ',' ORDER BY slot_name)
         FROM (SELECT slot_name FROM pg_replication_slots WHERE wal_status = 'lost' ORDER BY 1 LIMIT 10) AS lost
+        """
+
+    /// The inactive logical slots that lag by `max_wal_size`, or by half of the WAL at which they are invalidated.
+    private static let abandonedSlotsQuery = """
+        SELECT string_agg(slot_name, ',' ORDER BY slot_name) FROM (SELECT slot_name FROM pg_replication_slots AS slot
+         WHERE NOT active AND wal_status <> 'lost' AND to_jsonb(slot)->>'synced' IS DISTINCT FROM 'true'
+          AND CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END
+           - confirmed_flush_lsn > least(pg_size_bytes(current_setting('max_wal_size')),
+            pg_size_bytes(nullif(current_setting('max_slot_wal_keep_size'), '-1')) / 2) ORDER BY 1 LIMIT 10) AS abandoned
         """
 
     // MARK: Corruption

@@ -113,7 +113,7 @@ enum SlotReconciler {
         """
         SELECT pg_catalog.pg_is_in_recovery(), slot_name, slot_type, active, restart_lsn, xmin IS NOT NULL, wal_status,
          database, plugin, confirmed_flush_lsn, catalog_xmin, pg_catalog.to_jsonb(slot)->>'failover',
-         pg_catalog.to_jsonb(slot)->>'synced'
+         pg_catalog.to_jsonb(slot)->>'synced', pg_catalog.current_setting('max_slot_wal_keep_size') <> '-1'
         FROM (SELECT 1) AS always LEFT JOIN pg_catalog.pg_replication_slots AS slot ON NOT temporary
         """)
 
@@ -134,6 +134,7 @@ enum SlotReconciler {
                 confirmedLSN: row[9].flatMap { LSN($0) }, holdsBackVacuum: row[5] == "t",
                 isLost: row[6] == "lost", catalogXmin: TransactionID(row[10]))
             slot.isFailover = row[11] == "true"
+            slot.isBounded = row[13] == "t" && !slot.isLost
             return slot
         }
         return (slots, leftovers, rows.first?[0] == "f")
