@@ -9,8 +9,8 @@ import PatroniWAL
 import PatroniWALRecovery
 import SystemPackage
 
-/// A slot is created in the new cluster only if the old cluster's WAL has no change that its consumer has not confirmed.
-/// It is created before any client can connect, so nothing is committed in between.
+/// The upgrade is possible only if the old cluster's WAL has no change that a slot's consumer has not confirmed.
+/// The slots are created before any client can connect, so nothing is committed in between.
 struct LogicalSlotMigration: Sendable {
     private enum Backlog {
         case none
@@ -20,57 +20,56 @@ struct LogicalSlotMigration: Sendable {
         case present
     }
 
-    private(set) var consumedSlots: [FinalSlotState] = []
-    /// The other slots, with the reason why they cannot be migrated.
-    private var lostSlots: [String: String] = [:]
+    let slots: [FinalSlotState]
 
-    /// Reads the WAL of the cleanly stopped old cluster, up to its shutdown checkpoint. This call blocks.
-    init(_ slots: [FinalSlotState], in data: FilePath, _ control: ControlData) {
-        for name in SlotsOnDisk(data).logicalSlotNames {
-            lostSlots[name] = "its consumer had not confirmed all changes"
+    /// Throws unless the consumers have confirmed every change of the cleanly stopped old cluster. This call blocks.
+    init(_ slots: [FinalSlotState], in data: FilePath, _ control: ControlData) throws(JobFailure) {
+        let names = SlotsOnDisk(data).logicalSlotNames
+        self.slots = Self.consumed(
+            among: slots.filter { names.contains($0.name) }, in: data, control, upTo: control.checkpoint)
+        let unconsumed = Set(names).subtracting(self.slots.map(\.name)).sorted()
+        guard unconsumed.isEmpty else {
+            throw JobFailure(
+                "the consumers of these logical slots have not confirmed all changes: \(unconsumed.joined(separator: ", "))"
+            )
         }
+    }
+
+    /// Returns the slots without an unconfirmed change before the record at `end`, or else in all WAL. This call blocks.
+    static func consumed(among slots: [FinalSlotState], in data: FilePath, _ control: ControlData, upTo end: LSN?)
+        -> [FinalSlotState]
+    {
         let path = data.appending("pg_wal")
-        guard !lostSlots.isEmpty, let timeline = control.timeline, let end = control.checkpoint else { return }
+        guard !slots.isEmpty, let timeline = control.newestTimeline else { return [] }
         let ancestors = HistoryFile.read(timeline, in: path)?.history.rows.map(\.timeline) ?? []
-        guard let wal = try? WALDirectory(path, timelines: [timeline] + ancestors.reversed()) else { return }
-        for slot in slots where lostSlots[slot.name] != nil {
-            guard let restart = slot.restartLSN, let confirmed = slot.confirmedLSN else { continue }
+        guard let wal = try? WALDirectory(path, timelines: [timeline] + ancestors.reversed()) else { return [] }
+        return slots.filter { slot in
+            guard let restart = slot.restartLSN, let confirmed = slot.confirmedLSN else { return false }
             var backlog = Self.backlog(of: slot, after: confirmed, in: wal, from: confirmed, to: end)
             // Every transaction that the consumer still needs begins after `restart_lsn`.
             if backlog == .possible {
                 backlog = Self.backlog(of: slot, after: confirmed, in: wal, from: restart, to: end)
             }
-            if backlog == .present { continue }
-            consumedSlots.append(slot)
-            lostSlots[slot.name] = nil
+            return backlog != .present
         }
     }
 
     /// Creates the slots on the running new cluster.
-    mutating func createSlots(using login: ConnectionString, time: any TimeSource, by deadline: Moment) async {
+    func createSlots(using login: ConnectionString, time: any TimeSource, by deadline: Moment) async throws(JobFailure)
+    {
         var login = login
-        for slot in consumedSlots {
+        for slot in slots {
             login["dbname"] = slot.database
             do throws(SQLError) {
                 try await SQLConnection.queryOnce(
                     login, "SELECT pg_catalog.pg_create_logical_replication_slot($1, $2, false, $3)",
                     [slot.name, slot.plugin, String(slot.isTwoPhase)], by: deadline, time: time)
-            } catch { lostSlots[slot.name] = "\(error)" }
-        }
-    }
-
-    /// The operator's tasks for the slots that are lost.
-    var advice: [String] {
-        lostSlots.sorted { $0.key < $1.key }.map { name, reason in
-            Finding(
-                .notice, "could not migrate logical slot \"\(name)\": \(reason)",
-                hint: "Create the slot again, and then resynchronize its consumer."
-            ).text
+            } catch { throw JobFailure("could not migrate logical slot \"\(slot.name)\": \(error)") }
         }
     }
 
     private static func backlog(
-        of slot: FinalSlotState, after confirmed: LSN, in wal: WALDirectory, from start: LSN, to end: LSN
+        of slot: FinalSlotState, after confirmed: LSN, in wal: WALDirectory, from start: LSN, to end: LSN?
     )
         -> Backlog
     {
@@ -98,7 +97,7 @@ struct LogicalSlotMigration: Sendable {
                 writers.insert(record.xid)
             }
         }
-        return .present
+        return end == nil ? result : .present
     }
 
     /// Whether the record is a change that a consumer in this database needs. That excludes changes to the system catalogs,

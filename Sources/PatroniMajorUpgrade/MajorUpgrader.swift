@@ -63,10 +63,26 @@ package final class MajorUpgrader {
         await offPool { [data = instance.settings.dataDirectory] in UpgradeLayout(dataDirectory: data) }
     }
 
+    /// Returns the slots whose unconfirmed WAL has no change for them, as with a consumer that polls.
+    private func findConsumedSlots(among names: [String], by deadline: Moment) async -> [String] {
+        guard let control = try? await instance.controlDataReader.read(by: deadline),
+            let rows = try? await SQLConnection.queryOnce(
+                connections.maintenanceConnectionString, FinalSlotState.query, by: deadline, time: time)
+        else { return [] }
+        let slots = rows.map(FinalSlotState.init).filter { names.contains($0.name) }
+        return await offPool { [data = instance.settings.dataDirectory] in
+            LogicalSlotMigration.consumed(among: slots, in: data, control, upTo: nil).map(\.name)
+        }
+    }
+
     private func readUpgradeContext(_ request: UpgradeRequest, by deadline: Moment) async throws(JobFailure)
         -> UpgradeContext
     {
-        let facts = try await UpgradeFacts.read(connections.maintenanceConnectionString, by: deadline, time: time)
+        var facts = try await UpgradeFacts.read(connections.maintenanceConnectionString, by: deadline, time: time)
+        if facts.version < 17, !facts.unconsumedLogicalSlots.isEmpty {
+            let consumed = await findConsumedSlots(among: facts.unconsumedLogicalSlots, by: deadline)
+            facts.unconsumedLogicalSlots.removeAll(where: consumed.contains)
+        }
         guard facts.version < request.version else {
             throw JobFailure("this member is already running PostgreSQL \(facts.version)")
         }

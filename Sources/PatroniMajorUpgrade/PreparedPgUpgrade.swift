@@ -117,7 +117,10 @@ struct PreparedPgUpgrade: Sendable {
         ).server
         let last = try await controlData(of: old, by: deadline)
         let publisher = await BundlePublisher(linking, old: old, new: newServer, in: layout, context)
-        var migration = await offPool { slots.map { LogicalSlotMigration($0, in: layout.dataDirectory, last) } }
+        let migration = try await offPool { () throws(JobFailure) -> LogicalSlotMigration? in
+            guard let slots else { return nil }
+            return try LogicalSlotMigration(slots, in: layout.dataDirectory, last)
+        }
         let output = try await PgUpgrade(old: old, new: newServer, superuser: facts.initdbSettings.superuser).run(
             by: deadline)
         // Copy the configuration files again, because ALTER SYSTEM might have changed them since the upgrade was
@@ -132,7 +135,7 @@ struct PreparedPgUpgrade: Sendable {
                 version: newServer.version, facts)
         }
         try await newServer.run(.privateSocketWithMemberAuthentication, by: deadline)
-        try await createSlots(migrating: &migration, for: linking?.members ?? [], by: deadline)
+        try await createSlots(migrating: migration, for: linking?.members ?? [], by: deadline)
         let published = try await publisher?.publish(after: checkpoint)
         let database = try await runFileOperation { () throws(FileError) -> UpgradedClusterMarker in
             try saveReport(output)
@@ -146,7 +149,7 @@ struct PreparedPgUpgrade: Sendable {
             try database.write(in: layout)
             return database
         }
-        let advice = (migration?.advice ?? []) + PgUpgrade.advice(in: output).map { "pg_upgrade: \($0)" }
+        let advice = PgUpgrade.advice(in: output).map { "pg_upgrade: \($0)" }
         return (
             database,
             PgUpgradeResult(
@@ -156,17 +159,17 @@ struct PreparedPgUpgrade: Sendable {
     }
 
     /// Creates the logical slots, and the physical slots of the members that link their files, because the new primary's
-    /// first checkpoint could remove the WAL since the bundle. Throws only if the new server does not start or stop.
+    /// first checkpoint could remove the WAL since the bundle.
     private func createSlots(
-        migrating migration: inout LogicalSlotMigration?, for members: [MemberName], by deadline: Moment
+        migrating migration: LogicalSlotMigration?, for members: [MemberName], by deadline: Moment
     ) async throws(JobFailure) {
         let names = await offPool { [old = layout.dataDirectory.appending("pg_replslot")] in
             members.map(\.slotName).filter { FileReading.exists(old.appending($0)) }
         }
-        if names.isEmpty, migration?.consumedSlots.isEmpty ?? true { return }
+        if names.isEmpty, migration?.slots.isEmpty ?? true { return }
         let login = await newServer.login(as: context.facts.initdbSettings.superuser)
-        try await newServer.run(.privateSocketWithTrust, by: deadline) {
-            await migration?.createSlots(using: login, time: context.time, by: deadline)
+        try await newServer.run(.privateSocketWithTrust, by: deadline) { () async throws(JobFailure) in
+            try await migration?.createSlots(using: login, time: context.time, by: deadline)
             // Without its slot, a replica might still find that WAL.
             for name in names {
                 _ = try? await SQLConnection.queryOnce(

@@ -57,7 +57,7 @@ struct UpgradeFacts: Sendable {
 
     var segmentBytes: UInt64 { UInt64(initdbSettings.segmentSizeMB) << 20 }
 
-    /// The conditions that would make pg_upgrade fail but that a trial upgrade of a schema-only copy cannot detect.
+    /// The conditions that would make pg_upgrade fail or lose data, and that a trial upgrade of a schema-only copy cannot detect.
     var blockers: [String] {
         guard isPrimary else { return [] }
         return [
@@ -74,8 +74,15 @@ struct UpgradeFacts: Sendable {
             ),
             (preparedTransactions, "these prepared transactions must be committed or rolled back before the upgrade"),
             (
-                version >= 17 ? unconsumedLogicalSlots : [],
+                unconsumedLogicalSlots,
                 "these logical slots are invalid or have unconsumed WAL (drop them, or let their consumers catch up)"
+            ),
+            (
+                version < 17 ? subscriptions : [],
+                """
+                these subscriptions would lose their tables and their position (detach them as described under \
+                "Subscriptions" in major-upgrade.md)
+                """
             ),
         ].filter { !$0.0.isEmpty }.map { names, text in "\(text): \(names.prefix(20).joined(separator: ", "))" }
     }
@@ -108,18 +115,11 @@ struct UpgradeFacts: Sendable {
         if version >= 17, !subscriptions.isEmpty {
             report.addFinding(.ok, "these subscriptions will be migrated: \(subscriptions.joined(separator: ", "))")
         }
-        if version < 17, !unconsumedLogicalSlots.isEmpty {
-            report.addFinding(
-                .notice,
-                "these logical slots have no connected consumer, and the upgrade DROPS them if they have unread changes: "
-                    + unconsumedLogicalSlots.joined(separator: ", "),
-                hint: "Start their consumers, or resynchronize the consumers afterwards.")
-        }
         let connected = logicalSlots.filter { !unconsumedLogicalSlots.contains($0) }
         if !connected.isEmpty {
             report.addFinding(
                 .notice,
-                "these logical slots will be migrated if their consumers stay connected until the primary has stopped: "
+                "these logical slots will be migrated, and the upgrade is cancelled unless their consumers confirm all changes: "
                     + connected.joined(separator: ", "))
         }
         for text in postUpgradeTasks(capabilities) { report.addFinding(.notice, text) }
@@ -128,16 +128,6 @@ struct UpgradeFacts: Sendable {
     /// Returns the tasks for the operator after the new version is running.
     func postUpgradeTasks(_ capabilities: VersionCapabilities) -> [String] {
         var texts: [String] = []
-        if version < 17, !subscriptions.isEmpty {
-            texts.append(
-                """
-                the upgrade DISABLES these subscriptions, because their state cannot be migrated from PostgreSQL \
-                \(version): \(subscriptions.joined(separator: ", ")). HINT: To avoid data loss, follow \
-                "Subscriptions" in major-upgrade.md before you enable them again.
-                """
-            )
-        }
-
         let outdated = extensions.compactMap { used -> String? in
             guard let newest = capabilities.extensionVersions[used.name], newest != used.version else { return nil }
             return "\(used.name) \(used.version) → \(newest) in database \"\(used.database)\""

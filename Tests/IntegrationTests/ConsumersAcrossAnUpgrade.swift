@@ -5,7 +5,7 @@ import Testing
 
 extension IntegrationTests {
     @Suite("Logical consumers across a major upgrade") struct ConsumersAcrossAnUpgrade {
-        @Test func `a consumer that has every change continues, and any other gets an error`() async throws {
+        @Test func `a consumer that has every change continues, and any other blocks the upgrade`() async throws {
             var options = ClusterOptions()
             options.dynamicPostgres = ["parameters: {wal_level: logical}"]
             try await UpgradeScenario.with(members: 1, store: .embedded, options: options) { scenario in
@@ -37,13 +37,18 @@ extension IntegrationTests {
                 async let streamed = Shell.run(
                     "\(scenario.programs)/pg_recvlogical -d \(Shell.quoted(conninfo)) -S streamed --start -n -s 1 -F 1 -f \(primary.folder)/stream",
                     seconds: 400)
+                try await eventually("the consumer is connected") {
+                    try await primary.sql("SELECT active FROM pg_replication_slots WHERE slot_name = 'streamed'") == "t"
+                        ? true : nil
+                }
+                let refusal = try await scenario.upgrade()
+                #expect(!refusal.succeeded && refusal.output.contains("catch up): unread\n"), "\(refusal)")
+
+                try await quiet("SELECT count(*) FROM pg_logical_slot_get_changes('unread', NULL, NULL)")
                 let result = try await scenario.upgrade()
-                #expect(
-                    result.succeeded && result.output.contains("could not migrate logical slot \"unread\""), "\(result)"
-                )
+                #expect(result.succeeded, "\(result)")
                 try await scenario.expectAllRows(on: 17)
-                #expect(try await primary.sql(list) == "polled,streamed")
-                #expect(try await primary.control("why").output.contains("\"unread\""))
+                #expect(try await primary.sql(list) == "polled,streamed,unread")
 
                 _ = try await streamed
                 let changes =

@@ -47,7 +47,6 @@ extension IntegrationTests {
                 let result = try await scenario.upgrade()
                 #expect(result.succeeded && result.output.contains("Write downtime: "), "\(result)")
                 for advice in [
-                    "NOTICE: the upgrade DISABLES these subscriptions",
                     "\"ALTER EXTENSION … UPDATE\" for these extensions: pg_stat_statements",
                     "pg2 will take a base backup, because it is a delayed replica", "pg1: linked its own table files",
                     "pg2: base backup",
@@ -104,6 +103,10 @@ extension IntegrationTests {
         private func expectRefusal(_ scenario: UpgradeScenario) async throws {
             let primary = scenario.cluster.members[0]
             let started = try await primary.sql("SELECT pg_postmaster_start_time()")
+            let subscribed = try await scenario.upgrade()
+            #expect(!subscribed.succeeded && subscribed.output.contains("s in database postgres"), "\(subscribed)")
+            try await primary.sql("ALTER SUBSCRIPTION s SET (slot_name = NONE)")
+            try await primary.sql("DROP SUBSCRIPTION s")
             try await UpgradeScenario.shell(on: primary, "echo 'vacuum_defer_cleanup_age = 1' > outside.conf")
             let refusal = try await scenario.upgrade()
             #expect(!refusal.succeeded && refusal.output.contains("vacuum_defer_cleanup_age"), "\(refusal)")

@@ -16,6 +16,25 @@ package struct FinalSlotState: Sendable, Hashable {
     /// Both positions are nil if the slot is unusable.
     package let restartLSN: LSN?
     package let confirmedLSN: LSN?
+
+    /// Lists the logical slots. `sent_lsn` is null unless a consumer is connected.
+    package static let query = """
+        SELECT slot_name, plugin, database, datoid, restart_lsn, confirmed_flush_lsn, sent_lsn, wal_status = 'lost' AS is_lost,
+         pg_catalog.to_jsonb(slot)->>'two_phase' = 'true' AS is_two_phase
+        FROM pg_catalog.pg_replication_slots AS slot LEFT JOIN pg_catalog.pg_stat_replication ON pid = active_pid
+        WHERE slot_type = 'logical' AND NOT temporary ORDER BY 1
+        """
+}
+
+extension FinalSlotState {
+    /// Reads a row of ``query``.
+    package init(_ row: SQLRow) {
+        self.init(
+            name: row["slot_name"] ?? "", plugin: row["plugin"] ?? "", database: row["database"] ?? "",
+            databaseOID: UInt32(clamping: row.int("datoid") ?? 0), isTwoPhase: row.bool("is_two_phase"),
+            restartLSN: row.bool("is_lost") ? nil : row.lsn("restart_lsn"),
+            confirmedLSN: row.bool("is_lost") ? nil : row.lsn("confirmed_flush_lsn"))
+    }
 }
 
 /// Before version 17, a shutdown does not save the LSNs that consumers have confirmed, so they have to be queried. A smart
@@ -25,12 +44,6 @@ package final class ConsumerDrain {
     /// Longer than the 10 s between two confirmations of pg_recvlogical and the JDBC driver.
     private static let stallTimeout = Duration.seconds(15)
 
-    private static let slotsQuery = """
-        SELECT slot_name, plugin, database, datoid, restart_lsn, confirmed_flush_lsn, sent_lsn, wal_status = 'lost' AS is_lost,
-         pg_catalog.to_jsonb(slot)->>'two_phase' = 'true' AS is_two_phase
-        FROM pg_catalog.pg_replication_slots AS slot LEFT JOIN pg_catalog.pg_stat_replication ON pid = active_pid
-        WHERE slot_type = 'logical' AND NOT temporary ORDER BY 1
-        """
     private static let terminationQuery = """
         SELECT pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_activity
         WHERE datid IS NOT NULL AND backend_type <> 'walsender' AND pid <> pg_catalog.pg_backend_pid()
@@ -86,14 +99,8 @@ package final class ConsumerDrain {
     }
 
     private func readSlots(_ session: SQLConnection) async throws(SQLError) -> [SQLRow] {
-        let rows = try await session.query(Self.slotsQuery, by: deadline)
-        slots = rows.map { row in
-            FinalSlotState(
-                name: row["slot_name"] ?? "", plugin: row["plugin"] ?? "", database: row["database"] ?? "",
-                databaseOID: UInt32(clamping: row.int("datoid") ?? 0), isTwoPhase: row.bool("is_two_phase"),
-                restartLSN: row.bool("is_lost") ? nil : row.lsn("restart_lsn"),
-                confirmedLSN: row.bool("is_lost") ? nil : row.lsn("confirmed_flush_lsn"))
-        }
+        let rows = try await session.query(FinalSlotState.query, by: deadline)
+        slots = rows.map(FinalSlotState.init)
         return rows
     }
 }
