@@ -58,10 +58,11 @@ private struct InteractiveTerminal: Terminal {
     /// The only member is a replica whose REST API is down, so "accessible" in the error shows that the request was attempted.
     @Test(
         arguments: [
-            (false, [], "", false, "accessible"), (true, [], "n", true, "Aborting resume"),
+            (false, [], "", false, "add --force"), (false, ["--force"], "", false, "accessible"),
+            (true, [], "n", true, "Aborting resume"),
             (true, [], "y", true, "accessible"), (true, ["--force"], "", false, "accessible"),
         ] as [(Bool, [String], String, Bool, String)])
-    func `it always warns, and prompts only on a terminal`(
+    func `it always warns, and needs a confirmation or --force`(
         isInteractive: Bool, options: [String], answer: String, prompts: Bool, ending: String
     ) async throws {
         var template = Array("/tmp/patronictl-XXXXXX".utf8CString)

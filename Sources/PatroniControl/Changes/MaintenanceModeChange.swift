@@ -67,8 +67,7 @@ struct MaintenanceModeChange: ClusterChange {
         return lagging(in: last.cluster).filter { !view.cluster.members.contains($0) }
     }
 
-    /// Warns about a risk of split-brain and prompts for confirmation. Without a terminal, the prompt is skipped, so
-    /// that scripts can still end maintenance mode after a node has failed.
+    /// Warns about a risk of split-brain and prompts for confirmation. Without a terminal, it requires `--force`.
     private func confirmSplitBrainRisk(_ session: ControlSession) async throws(ControlError) {
         guard let problem = await FormerPrimaryCheck.splitBrainRisk(in: view, session) else { return }
         session.terminal.printError(
@@ -79,7 +78,10 @@ struct MaintenanceModeChange: ClusterChange {
             HINT: Make sure that PostgreSQL is stopped on the former primary, or that its agent is running and can \
             reach the DCS.
             """)
-        guard session.terminal.isInteractive, !isForced else { return }
+        if isForced { return }
+        guard session.terminal.isInteractive else {
+            throw .failed("the cluster was not resumed\nHINT: If the former primary is stopped, add --force.")
+        }
         try await session.terminal.requireConfirmation(
             "Are you sure you want to resume cluster \(view.scope)?", else: "Aborting resume")
     }
