@@ -13,12 +13,14 @@ package struct FileError: Error, Sendable, Hashable, CustomStringConvertible {
         case system(Errno)
         case largerThan(Int)
         case damaged
+        case notUTF8
 
         package var description: String {
             switch self {
             case .system(let code): code.description
             case .largerThan(let limit): "the file is larger than \(limit) bytes"
             case .damaged: "the file is damaged"
+            case .notUTF8: "the file is not UTF-8 text. HINT: Save it with the encoding UTF-8."
             }
         }
     }
@@ -67,6 +69,15 @@ package enum FileReading {
     /// Reads the file as text, replacing invalid UTF-8 sequences.
     package static func text(_ path: FilePath, limit: Int = 1 << 20) throws(FileError) -> String {
         String(decoding: try bytes(path, limit: limit), as: UTF8.self)
+    }
+
+    /// Reads a file that a user has written, without its byte order mark. Throws unless it is UTF-8 text.
+    package static func userText(_ path: FilePath, limit: Int = 1 << 20) throws(FileError) -> String {
+        let bytes = try bytes(path, limit: limit).trimmingPrefix("\u{FEFF}".utf8)
+        guard !bytes.contains(0), let text = String(validating: bytes, as: UTF8.self) else {
+            throw FileError("read", path, .notUTF8)
+        }
+        return text
     }
 
     /// Reads up to `limit` bytes from the end of a file of any size.

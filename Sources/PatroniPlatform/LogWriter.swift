@@ -124,16 +124,19 @@ private final class LogSink {
 
     private func reopen() {
         guard let path = target.path else { return }
-        let opened = Glibc.open(path.string, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o666)
+        let opened = Glibc.open(path.string, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o640)
         guard opened >= 0 else {
             writeToDescriptor(
                 "could not open log file \"\(path)\": \(String(cString: strerror(errno))); logging to standard error\n")
             return
         }
-        if let mode = target.fileMode { fchmod(opened, mode_t(mode)) }
         descriptor = opened
         var info = stat()
         size = fstat(opened, &info) == 0 ? Int(info.st_size) : 0
+        // The path can be a link to a device, such as /dev/stdout.
+        if info.st_mode & S_IFMT == S_IFREG {
+            fchmod(opened, target.fileMode.map { mode_t($0) } ?? info.st_mode & 0o770)
+        }
     }
 
     func write(_ line: String) {

@@ -21,6 +21,16 @@ import Testing
         #expect(info.st_mode & 0o777 == 0o600)
     }
 
+    @Test(
+        arguments: [
+            (Array("Müller\r\n".utf8), "Müller\r\n"), (Array("\u{FEFF}a".utf8), "a"), ([0x4D, 0xFC], nil),
+            ([0xFF, 0xFE, 0x61, 0], nil), ([0x61, 0, 0x62, 0], nil),
+        ] as [([UInt8], String?)])
+    func `a user's file must be UTF-8`(bytes: [UInt8], text: String?) throws {
+        try AtomicFile.write(FilePath(path + "/a"), bytes)
+        #expect((try? FileReading.userText(FilePath(path + "/a"))) == text)
+    }
+
     @Test func `an error names the file and the system's reason`() {
         let error = #expect(throws: FileError.self) { try FileReading.text(FilePath(path + "/none")) }
         #expect(error?.description == "could not open \"\(path)/none\": No such file or directory")

@@ -104,6 +104,20 @@ import Testing
         return result
     }
 
+    @Test(arguments: [(nil, 0o640), (0o604, 0o604)] as [(Int?, UInt32)])
+    func `others cannot read the log unless its mode is set`(mode: Int?, expected: UInt32) throws {
+        let directory = try TemporaryDirectory()
+        let file = FilePath(directory.path + "/patroni.log")
+        try AtomicFile.write(file, "", mode: 0o644)
+        var options = LogOptions()
+        (options.directory, options.fileMode) = (file.parent, mode)
+        let (handler, writer) = LogSystem.handler(label: "x", options: options)
+        Logger(label: "x", factory: { _ in handler }).error("line")
+        writer.flush(by: SystemClock().now + .seconds(100))
+        #expect(try FileOwnership.of(file)?.mode == expected)
+        withExtendedLifetime(directory) {}
+    }
+
     @Test func `lines arrive whole and in order`() throws {
         let files = try files(lines: 500) { _ in }
         #expect(files == ["patroni.log": (0..<500).map { "line \($0)\n" }.joined()])

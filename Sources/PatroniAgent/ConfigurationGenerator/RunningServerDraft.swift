@@ -152,8 +152,9 @@ extension ConfigurationDraft {
     private static func linesWithoutComments(of path: FilePath?) throws(ConfigurationGenerationError) -> [String] {
         guard let path, !path.isEmpty else { return [] }
         let text: String
-        do throws(FileError) { text = try FileReading.text(path) } catch {
-            throw ConfigurationGenerationError("\(error)\nHINT: Run this command as the user that runs PostgreSQL.")
+        do throws(FileError) { text = try FileReading.userText(path) } catch {
+            let hint = error.cause == .notUTF8 ? "" : "\nHINT: Run this command as the user that runs PostgreSQL."
+            throw ConfigurationGenerationError("\(error)\(hint)")
         }
         return text.split(separator: "\n").map { line in
             // A line with quotes is kept as it is, because a quoted name can contain any character.

@@ -34,7 +34,7 @@ package enum ConfigurationFiles {
 extension ConfigurationError {
     fileprivate init(_ error: FileError) {
         switch error.cause {
-        case .system, .damaged: self.init("could not read \"\(error.path)\": \(error.cause)")
+        case .system, .damaged, .notUTF8: self.init("could not read \"\(error.path)\": \(error.cause)")
         case .largerThan(let limit):
             self.init("could not read \"\(error.path)\": the file is larger than \(limit >> 20) MiB")
         }

@@ -85,7 +85,7 @@ struct QueryCommand: ControlCommand {
         case (let file?, nil):
             do throws(FileError) {
                 return try await offPool { () throws(FileError) in
-                    try FileReading.text(file == "-" ? "/dev/stdin" : FilePath(file))
+                    try FileReading.userText(file == "-" ? "/dev/stdin" : FilePath(file))
                 }
             } catch {
                 throw .failed("\(error)")

@@ -17,13 +17,17 @@ package struct ServerFileWriter: Sendable {
 
     /// Writes `text` unless the file already has that content and mode. Returns whether the file was written.
     func writeIfChanged(_ path: FilePath, _ text: String, mode: UInt32? = nil) throws(FileError) -> Bool {
+        try writeIfChanged(path, Array(text.utf8), mode: mode)
+    }
+
+    private func writeIfChanged(_ path: FilePath, _ bytes: [UInt8], mode: UInt32? = nil) throws(FileError) -> Bool {
         // Symbolic links are followed, because Debian links configuration files to other locations.
         let path = FileReading.realPath(path) ?? path
         let desired = mode ?? self.desiredMode(for: path)
-        if let current = try? FileReading.bytes(path, limit: Self.maximumFileSize), current.elementsEqual(text.utf8) {
+        if let current = try? FileReading.bytes(path, limit: Self.maximumFileSize), current == bytes {
             if Self.permissions(path) == desired { return false }
         }
-        try AtomicFile.write(path, text, mode: desired)
+        try AtomicFile.write(path, bytes, mode: desired)
         inheritOwner(path)
         return true
     }
@@ -109,12 +113,15 @@ package struct ServerFileWriter: Sendable {
     /// agent writes (CFG-261). Returns whether the file changed.
     func removeRecoverySettingsFromAutoConf() throws(FileError) -> Bool {
         let path = files.autoConfFile
-        guard let text = try? FileReading.text(path, limit: Self.maximumFileSize) else { return false }
-        let lines = text.splitAtLineFeeds(omittingEmptyLines: false)
+        // The other lines are kept as bytes, because their values are in the encoding of a database.
+        guard let bytes = try? FileReading.bytes(path, limit: Self.maximumFileSize) else { return false }
+        let lines = bytes.split(separator: 0x0A, omittingEmptySubsequences: false)
         let kept = lines.filter { line in
-            ConfigurationLine(line).map { !ParameterRules.isRecoverySetting($0.name) } ?? true
+            ConfigurationLine(Substring(decoding: line, as: UTF8.self)).map {
+                !ParameterRules.isRecoverySetting($0.name)
+            } ?? true
         }
         if kept.count == lines.count { return false }
-        return try writeIfChanged(path, kept.joined(separator: "\n"))
+        return try writeIfChanged(path, Array(kept.joined(separator: [0x0A])))
     }
 }
