@@ -8,6 +8,11 @@ import SystemPackage
 package struct PoolerSettings: Sendable, Equatable {
     package static let defaultFile: FilePath = "/etc/pooler.ini"
 
+    private static let keys = [
+        "member", "agent", "members", "poolers", "listen", "local", "ca", "server_ca", "socket", "target", "postgresql",
+        "restapi", "port", "patience", "called_off", "limit",
+    ]
+
     /// The agent that uses this file without a setting of its own, as `SCOPE/NAME`.
     package var member: String?
     /// The agent's configuration, from which the controller takes its credentials.
@@ -42,12 +47,16 @@ package struct PoolerSettings: Sendable, Equatable {
     /// This call blocks.
     package init(contentsOf file: FilePath) throws(ConfigurationError) {
         let text: String
-        do throws(FileError) { text = try FileReading.text(file) } catch { throw ConfigurationError("\(error)") }
+        do throws(FileError) { text = try FileReading.userText(file) } catch { throw ConfigurationError("\(error)") }
         try self.init(text, source: file.string)
     }
 
     package init(_ text: String, source: String) throws(ConfigurationError) {
         let values = try Self.entries(in: text, source: source).filter { !$0.value.isEmpty }
+        if let unknown = values.keys.sorted().first(where: { !Self.keys.contains($0) }) {
+            throw ConfigurationError(
+                "unrecognized key \"\(unknown)\" in \"\(source)\": expected \(Self.keys.joinedAsList("or"))")
+        }
         func number(_ key: String, in range: ClosedRange<Int>) throws(ConfigurationError) -> Int? {
             guard let text = values[key] else { return nil }
             if let number = Int(text), range.contains(number) { return number }
@@ -72,6 +81,15 @@ package struct PoolerSettings: Sendable, Equatable {
         drainTimeout = try number("patience", in: 0...86400).map { .seconds($0) } ?? drainTimeout
         announcementTimeout = try number("called_off", in: 0...86400).map { .seconds($0) } ?? announcementTimeout
         maximumPause = try number("limit", in: 0...86400).map { .seconds($0) } ?? maximumPause
+    }
+
+    /// Returns the files of the CAs that verify PostgreSQL. Throws if a missing file would turn that verification off or
+    /// exclude the cluster's own CA. With `ca`, the file of `server_ca` is optional. This call blocks.
+    package func authorityFiles() throws(ConfigurationError) -> [FilePath] {
+        if let required = caFile ?? serverCAFile, !FileReading.exists(required) {
+            throw ConfigurationError("the CA certificate \"\(required)\" in pooler.ini does not exist")
+        }
+        return [caFile, serverCAFile].compactMap { $0 }.filter(FileReading.exists)
     }
 
     /// Returns the file of the member's pooler, or nil if it has none. This call blocks.

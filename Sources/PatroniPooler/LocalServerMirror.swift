@@ -1,4 +1,4 @@
-// Gives PgBouncer the roles and the certificate of the PostgreSQL server on its node.
+// Gives PgBouncer the roles, the pg_hba rules and the certificate of the PostgreSQL server on its node.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -15,14 +15,15 @@ struct MirrorError: Error, CustomStringConvertible {
 }
 
 actor LocalServerMirror {
-    /// PgBouncer hides a client's address from pg_hba, and keeps clients logged in whose password has been rotated.
-    /// Superusers and replication roles are therefore left out.
+    /// PgBouncer keeps clients logged in whose password has been rotated. Superusers and replication roles are therefore
+    /// left out.
     private static let query = """
         SELECT current_setting('data_directory') AS data, current_setting('ssl')::bool AS ssl,
          current_setting('ssl_cert_file') AS certificate, current_setting('ssl_key_file') AS key,
          (SELECT json_object_agg(rolname, rolpassword) FROM pg_authid
           WHERE rolcanlogin AND NOT rolsuper AND NOT rolreplication AND rolpassword LIKE 'SCRAM-SHA-256$%'
-           AND coalesce(rolvaliduntil > now(), true) AND rolname !~ '[[:cntrl:]]') AS roles
+           AND coalesce(rolvaliduntil > now(), true) AND rolname !~ '[[:cntrl:]]') AS roles,
+         (\(ClientRules.query)) AS rules
         """
 
     private let settings: PoolerSettings
@@ -40,7 +41,7 @@ actor LocalServerMirror {
         (self.settings, files, self.time) = (settings, StateFiles(settings), time)
     }
 
-    /// Returns nil if the file is unchanged, and otherwise the roles whose password has changed or expired.
+    /// Copies the roles and the rules. Returns nil if the files are unchanged, and otherwise the roles whose password has changed or expired.
     func copyRoles() async throws(MirrorError) -> Set<String>? {
         let row = try await queryServer()
         let data = FilePath(row["data"] ?? "")
@@ -53,7 +54,13 @@ actor LocalServerMirror {
         let roles = (try? JSON.parse(row["roles"] ?? "{}"))?.object?.pairs ?? []
         let current = Dictionary(roles.map { ($0.key, $0.value.string ?? "") }) { $1 }
         let previous = await offPool { [files] in (try? FileReading.text(files.roles)) ?? "" }
-        let hasChanged = try await update(files.roles, UserList.text(secrets: current, previous: previous))
+        var hasChanged = try await update(files.roles, UserList.text(secrets: current, previous: previous))
+        if let rules = (try? JSON.parse(row["rules"] ?? ""))?.array,
+            let text = ClientRules.text(of: rules, interfaces: InterfaceAddress.all),
+            try await update(files.clientRules, text)
+        {
+            hasChanged = true
+        }
         defer { secrets = current }
         return hasChanged ? Set(secrets.filter { current[$0.key] != $0.value }.keys) : nil
     }
@@ -62,11 +69,12 @@ actor LocalServerMirror {
     /// files never replace working ones.
     func copyTLS() async throws(MirrorError) -> Bool {
         // Both CAs are trusted, because the members change their certificates one at a time.
-        let authorities = await offPool { [settings] in
-            [settings.caFile, settings.serverCAFile].compactMap { $0 }.filter(FileReading.exists).map {
-                (path: $0, text: (try? FileReading.text($0)) ?? "")
+        let authorities: [(path: FilePath, text: String)]
+        do throws(ConfigurationError) {
+            authorities = try await offPool { [settings] () throws(ConfigurationError) in
+                try settings.authorityFiles().map { (path: $0, text: (try? FileReading.text($0)) ?? "") }
             }
-        }
+        } catch { throw MirrorError(description: "\(error)") }
         if let invalid = authorities.first(where: { CertificateNames(pem: $0.text) == nil }) {
             throw MirrorError(description: "\"\(invalid.path)\" is not a readable PEM certificate")
         }
@@ -75,13 +83,15 @@ actor LocalServerMirror {
             hasChanged = try await update(files.trustedCAs, authorities.map(\.text).joined(separator: "\n"))
         }
         guard let serverFiles else { return hasChanged }
-        guard let serverFiles else { return try await update(files.tls, "") || hasChanged }
+        let common = await commonSettings()
+        guard let serverFiles else { return try await update(files.tls, common) || hasChanged }
         let (problem, certificate) = await offPool {
             (PostgresTLSCheck(serverFiles).unusableReason(), try? FileReading.text(FilePath(serverFiles.certificate)))
         }
         if let problem { throw MirrorError(description: problem) }
         let isRenewed = exchange(&loadedCertificate, with: certificate).map { $0 != certificate } == true
-        return try await update(files.tls, tlsSettings(serverFiles, verifies: !authorities.isEmpty)) || hasChanged
+        return try await update(files.tls, common + tlsSettings(serverFiles, verifies: !authorities.isEmpty))
+            || hasChanged
             || isRenewed
     }
 
@@ -105,6 +115,14 @@ actor LocalServerMirror {
                     """)
         }
         verifiedTexts = texts
+    }
+
+    /// The controller writes these settings, so that they also apply to an existing `pgbouncer.ini`.
+    private func commonSettings() async -> String {
+        let hasRules = await offPool { [files] in FileReading.exists(files.clientRules) }
+        // In transaction mode, the next client would otherwise inherit the session's settings, role and temporary tables.
+        return "server_reset_query_always = 1\n"
+            + (hasRules ? "auth_type = hba\nauth_hba_file = \(files.clientRules)\n" : "")
     }
 
     /// Without `ca` or `agent`, the file is from a release that offered no TLS in that case, so clients might not use it.

@@ -18,6 +18,8 @@ package struct StateFiles: Sendable {
     var members: FilePath { target.parent.appending("members") }
     var trustedCAs: FilePath { target.parent.appending("ca.crt") }
     package var roles: FilePath { target.parent.appending("userlist.txt") }
+    var clientRules: FilePath { target.parent.appending("pg_hba.conf") }
+    /// The settings that `pgbouncer.ini` includes, which are not only those of TLS.
     package var tls: FilePath { target.parent.appending("tls.ini") }
 
     /// Returns the server to which PgBouncer routes, or last routed.

@@ -1,12 +1,50 @@
 // The controller's settings, its list of faulty versions, and its detection of locked-out clients.
 
 import PatroniConfiguration
+import PatroniPlatform
+import PatroniSupport
 import SystemPackage
 import Testing
 
 @testable import PatroniPooler
 
 @Suite struct PoolerPartsTests {
+    @Test(arguments: [
+        "server-ca = /etc/passwd", "server_ca = \"/etc/passwd\"", "ca = /etc/passwd # ours", "ca = /none",
+    ])
+    func `a mistake in the name of a CA is an error`(line: String) {
+        #expect(throws: ConfigurationError.self) {
+            try PoolerSettings("[pooler]\n\(line)", source: "").authorityFiles()
+        }
+    }
+
+    @Test func `server_ca is optional beside ca`() throws {
+        let settings = try PoolerSettings("[pooler]\nca = /etc/passwd\nserver_ca = /none", source: "")
+        #expect(try settings.authorityFiles() == ["/etc/passwd"])
+    }
+
+    @Test(
+        arguments: [
+            (["address": "10.0.0.0", "netmask": "255.255.255.240"], "host all all 10.0.0.0/28 scram-sha-256\n"),
+            (
+                ["address": "samehost", "users": ["a\"b", "all"]],
+                "host all \"a\"\"b\",\"all\" 10.1.0.5/32 scram-sha-256\n"
+            ),
+            (["address": "samenet", "admits": false], "host all all 10.1.0.0/24 reject\n"),
+            (["address": "app.example.com"], ""), (["address": "all", "databases": []], ""),
+            (
+                ["address": "app.example.com", "admits": false],
+                "host all all 0.0.0.0/0 reject\nhost all all ::/0 reject\n"
+            ),
+            (["error": "invalid method"], nil),
+        ] as [(JSONObject, String?)])
+    func `a rule admits no client that PostgreSQL rejects`(fields: JSONObject, expected: String?) throws {
+        let rule = JSONObject([("type", "host"), ("admits", true)]).patched(with: fields)
+        let interface = InterfaceAddress(
+            interface: "eth0", address: try #require(IPAddress("10.1.0.5")), prefixLength: 24)
+        #expect(ClientRules.text(of: [.object(rule)], interfaces: [interface]) == expected)
+    }
+
     @Test func `a revoked role keeps a line with another secret, until it returns`() {
         let both = ["app": "first", "a \" b": "second"]
         let original = UserList.text(secrets: both, previous: "")

@@ -21,7 +21,7 @@ enum PoolerTemplates {
         logfile = /var/log/postgresql/pgbouncer.log
         pidfile = /var/run/postgresql/pgbouncer.pid
         auth_type = scram-sha-256
-        ; The controller keeps the roles and the TLS settings in these two files up to date.
+        ; The controller writes the roles, and the settings for TLS, for pg_hba and for resetting sessions, to these files.
         auth_file = /var/lib/pooler/userlist.txt
         %include /var/lib/pooler/tls.ini
 
@@ -93,7 +93,7 @@ enum PoolerTemplates {
             listen = \(agent.listenAddress ?? "")
             postgresql = \(agent.configuration.postgres.port)
             restapi = \(agent.configuration.restAPI.connectAddress.port)
-            ; If one of these files exists, PgBouncer accepts only servers with a certificate from these CAs.
+            ; PgBouncer accepts only servers with a certificate from these CAs. If ca is set, the other file is optional.
             ca = \(verifies ? layout.caCertificate.string : "")
             server_ca = \(verifies ? layout.serverCACertificate.string : agent.serverCAFile ?? "")
 

@@ -1,0 +1,76 @@
+// The contents of PgBouncer's `auth_hba_file`. Performs no I/O.
+
+import PatroniPlatform
+import PatroniSupport
+
+extension IPNetwork {
+    fileprivate var firstAddress: String {
+        let bytes = address.bytes.enumerated().map {
+            $1 & UInt8(truncatingIfNeeded: 0xFF00 >> min(8, max(0, prefixLength - $0 * 8)))
+        }
+        guard address.isIPv6 else { return bytes.map(String.init).joined(separator: ".") }
+        return stride(from: 0, to: 16, by: 2).map { String(Int(bytes[$0]) << 8 | Int(bytes[$0 + 1]), radix: 16) }
+            .joined(separator: ":")
+    }
+}
+
+/// PostgreSQL sees only PgBouncer's address, so PgBouncer applies pg_hba.conf itself. It knows fewer forms and methods, and
+/// rejects a client wherever a rule cannot be translated.
+enum ClientRules {
+    /// Returns the rules as JSON, with groups and regular expressions expanded. A list of names is null for `all`.
+    static let query = """
+        SELECT json_agg(json_build_object('error', error, 'type', type, 'address', address, 'netmask', netmask,
+         'admits', auth_method IN ('trust', 'password', 'md5', 'scram-sha-256') AND options IS NULL,
+         'sameuser', 'sameuser' = ANY (database), 'samerole', database && '{samerole,samegroup}',
+         'databases', CASE WHEN 'all' <> ALL (database) THEN ARRAY(SELECT DISTINCT datname FROM pg_database, unnest(database) AS name
+          WHERE datname !~ '[[:cntrl:]]' AND CASE left(name, 1) WHEN '/' THEN datname ~ substr(name, 2)
+           ELSE datname = name AND name <> 'replication' END ORDER BY 1) END,
+         'users', CASE WHEN 'all' <> ALL (user_name) THEN ARRAY(SELECT DISTINCT rolname FROM pg_authid AS role, unnest(user_name) AS name
+          WHERE rolcanlogin AND rolname !~ '[[:cntrl:]]' AND CASE left(name, 1) WHEN '/' THEN rolname ~ substr(name, 2)
+           WHEN '+' THEN pg_has_role(role.oid, to_regrole(quote_ident(substr(name, 2))), 'member')
+           ELSE rolname = name END ORDER BY 1) END) ORDER BY ordinality)
+        FROM pg_hba_file_rules() WITH ORDINALITY
+        """
+
+    /// Returns nil if pg_hba.conf has an error, because PostgreSQL then keeps its previous rules.
+    static func text(of rules: [JSON], interfaces: [InterfaceAddress]) -> String? {
+        if rules.contains(where: { $0["error"]?.string != nil }) { return nil }
+        return rules.flatMap { lines(of: $0, interfaces) }.joined()
+    }
+
+    private static func lines(of rule: JSON, _ interfaces: [InterfaceAddress]) -> [String] {
+        func names(_ key: String) -> [String] {
+            rule[key]?.array?.compactMap { $0.string?.doubleQuoted } ?? ["all"]
+        }
+        let (type, admits) = (rule["type"]?.string ?? "", rule["admits"] == true)
+        let databases =
+            rule["samerole"] == true && !admits
+            ? ["all"] : names("databases") + (rule["sameuser"] == true ? ["sameuser"] : [])
+        // PgBouncer has no GSSAPI encryption.
+        guard type != "hostgssenc", !databases.isEmpty, !names("users").isEmpty else { return [] }
+        let start = [
+            type == "hostnogssenc" ? "host" : type, databases.joined(separator: ","),
+            names("users").joined(separator: ","),
+        ].joined(separator: " ")
+        let addresses = type == "local" ? [""] : networks(of: rule, interfaces) ?? (admits ? [] : everyNetwork)
+        return addresses.map { "\(start) \($0) \(admits ? "scram-sha-256" : "reject")\n" }
+    }
+
+    private static let everyNetwork = ["0.0.0.0/0", "::/0"]
+
+    /// Returns nil for a host name.
+    private static func networks(of rule: JSON, _ interfaces: [InterfaceAddress]) -> [String]? {
+        // PgBouncer ignores a rule whose address has host bits.
+        func text(_ network: IPNetwork) -> String { "\(network.firstAddress)/\(network.prefixLength)" }
+        switch rule["address"]?.string ?? "" {
+        case "all": return everyNetwork
+        case "samehost": return interfaces.map { text(IPNetwork($0.address)) }.unique
+        case "samenet": return interfaces.map { text($0.subnet) }.unique
+        case let other:
+            guard let address = IPAddress(other), let mask = rule["netmask"]?.string.flatMap({ IPAddress($0) }) else {
+                return nil
+            }
+            return [text(IPNetwork(address, prefixLength: mask.bytes.reduce(0) { $0 + $1.nonzeroBitCount }))]
+        }
+    }
+}
