@@ -36,6 +36,13 @@ import Testing
         #expect(settings.hbaLines(admitting: ["10.0.0.2"].compactMap { IPAddress($0) }) == before + rules + after)
     }
 
+    @Test mutating func `the members' rules require TLS if the server offers it`() {
+        settings.hbaLines = ["hostnossl all postgres all reject"]
+        settings.parameters["ssl"] = "on"
+        #expect(
+            settings.hbaLines(admitting: [])?.dropLast().map { $0.hasPrefix("hostssl ") } == [true, true, true, true])
+    }
+
     @Test mutating func `a role with a client certificate keeps its own rules`() {
         settings.hbaLines = ["hostssl all all all cert"]
         settings.superuser.connectionOptions["sslcert"] = "client.crt"

@@ -131,7 +131,8 @@ struct Bootstrap: Sendable {
                     try ServerFileWriter(files: files).writeIfChanged(passwordFile, password, mode: 0o600)
                 }
             } catch { throw .file(error) }
-            arguments.append("--pwfile=\(passwordFile)")
+            // An option of the configuration comes later, and so takes precedence.
+            arguments = authenticationArguments + arguments + ["--pwfile=\(passwordFile)"]
         }
         let outcome = await Result.of { () async throws(BootstrapError) in
             try await run(tool: "initdb", binaries.path(.initdb), arguments, by: deadline)
@@ -140,6 +141,22 @@ struct Bootstrap: Sendable {
             await offPool { () -> Void in try? DurableFile.remove(passwordFile) }
         }
         try outcome.get()
+    }
+
+    /// The options that replace initdb's `trust` rules. Those rules precede `bootstrap.pg_hba`, so they stay if that list
+    /// trusts the same type of connection.
+    private var authenticationArguments: [String] {
+        let member = server.settings
+        let encryption = member.parameters["password_encryption"]?.string ?? (server.version < 140_000 ? "md5" : "")
+        let password = ["md5", "on"].contains(encryption) ? "md5" : "scram-sha-256"
+        let admitsAgentAsPeer =
+            [SystemUser.current?.name, ""].contains(member.superuser.username) && !member.usesUnixSocketForReplication
+        return [("local", admitsAgentAsPeer ? "peer" : password), ("host", password)].map { type, method in
+            let isTrusted = settings.hbaLines.contains { line in
+                line.trimmed.hasPrefix(type) && line.split(whereSeparator: \.isWhitespace).contains("trust")
+            }
+            return "--auth-\(type)=\(isTrusted ? "trust" : method)"
+        }
     }
 
     private func runCustom(_ name: String, by deadline: Moment) async throws(BootstrapError) -> Bool {

@@ -1,5 +1,6 @@
 // Generates pg_hba.conf and pg_ident.conf, which control client authentication (CFG-258).
 
+import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
@@ -39,6 +40,7 @@ enum HostBasedAuthentication {
 extension PostgresSettings {
     /// Returns the configured lines, with the rules for `postgresql.pg_hba_admits_members`. These rules precede the first
     /// one that could refuse a correct password, so they change nothing for a client that an earlier rule admits.
+    /// If the server offers TLS, they require it.
     package func hbaLines(admitting members: [IPAddress]) -> [String]? {
         guard hbaAdmitsMembers, let hbaLines, !hbaLines.isEmpty else { return hbaLines }
         let lines = hbaLines.flatMap { $0.split(whereSeparator: \.isNewline) }.map(String.init)
@@ -48,9 +50,12 @@ extension PostgresSettings {
         let users = [("all", superuser), ("all", rewind ?? superuser), ("replication", replication)].filter {
             !$1.username.isEmpty && $1.password != nil && $1.connectionOptions["sslcert"] == nil
         }
+        let offersTLS = parameters["ssl"].flatMap(Tags.parseBoolean) == true
         let rules = (["127.0.0.1", "::1"].compactMap { IPAddress($0) } + members).flatMap { address in
-            users.map {
-                "host \($0) \(HostBasedAuthentication.quotedRole($1.username)) \(address)/\(address.bitCount) \(method)"
+            users.map { database, user -> String in
+                let type = offersTLS && user.connectionOptions["sslmode"] != "disable" ? "hostssl" : "host"
+                let role = HostBasedAuthentication.quotedRole(user.username)
+                return "\(type) \(database) \(role) \(address)/\(address.bitCount) \(method)"
             }
         }
         return lines[..<position] + rules.unique + lines[position...]
