@@ -1,5 +1,6 @@
 // `init --restore-from` without `--backup-repo`.
 
+import ArgumentParser
 import PatroniConfiguration
 import PatroniSupport
 import Testing
@@ -15,7 +16,7 @@ import Testing
         var plan = SetupPlan()
         plan.restoreSource = RestoreSource(
             repository: try BackupRepository("s3://bucket/shop?region=eu"), credentials: credentials)
-        let lines = try await NodeBackupSetup(host: node.host).plan(repository: nil, scope: "shop", &plan)
+        let lines = try await NodeBackupSetup(host: node.host).plan(BackupOptions.parse([]), scope: "shop", &plan)
         #expect(BackupCredentials(local: plan.settings) == credentials)
         #expect(lines.contains { $0.contains("NOT back up") })
     }

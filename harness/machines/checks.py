@@ -21,9 +21,9 @@ def refuses(machine, command, words):
 
 
 def invitation(output):
-    found = re.search(r'patroni join \S+ --token K1\S+', output)
+    found = re.search(r'echo (K1\S+) \| (patroni join \S+)|patroni join \S+ --token K1\S+', output)
     expect(found, f'the command printed no join token: {output}')
-    return found.group()
+    return f'{found[2]} --token {found[1]}' if found[1] else found.group()
 
 
 def sql(machine, statement):

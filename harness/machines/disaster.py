@@ -23,7 +23,7 @@ from .writer import ContinuousWriter
 Nodes = Sequence[Machine]
 PASSPHRASE = 'open sesame'
 SECRETS = f"{s3.ENVIRONMENT} PATRONI_BACKUP_PASSPHRASE='{PASSPHRASE}'"
-TAKE_OVER = f"patronictl backup setup --force --repo '{s3.URL}' --stanza shop --take-over"
+TAKE_OVER = f"patronictl backup setup --force --repo '{s3.URL}' --stanza shop --take-over --keep-days 14"
 BOOT_MOMENTS = ('before', 'during', 'after')
 # pg_rewind keeps the inode of PG_VERSION, and a base backup does not.
 ORIGINAL_VERSION_FILE = '/var/lib/postgresql/original-version'

@@ -213,7 +213,7 @@ def pgdg_layout(site):
                     'mkdir -p /usr/lib/postgresql/15; ln -s /usr/pgsql-15/lib /usr/lib/postgresql/15/lib;'
                     'ln -sf /usr/pgsql-15/bin/psql /usr/bin/psql')
     output = machines[0].run('patroni init shop --yes')
-    machines[1].run(re.search(r'patroni join \S+ --token \S+', output).group())
+    machines[1].run(re.search(r'echo K1.*|patroni join \S+ --token K1\S+', output).group())
     for machine in machines:
         expect(until(partial(sql, machine, 'SHOW data_directory')) == '/var/lib/pgsql/shop', 'wrong data directory')
     until(lambda: expect(sql(machines[0], 'SELECT state FROM pg_stat_replication') == 'streaming', 'no replica'))

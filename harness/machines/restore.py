@@ -83,7 +83,7 @@ def start(site: Site, options: str = REPOSITORY, environment: str = '') -> Nodes
     if environment:
         output = nodes[0].run(f'{environment} patroni init shop --yes {options}', loud=True)
         for node in nodes[1:]:
-            node.run(re.findall(r'patroni join \S+ --token K1\S+', output)[0])
+            node.run(re.findall(r'echo K1.*', output)[0])
     healthy(nodes)
     nodes[0].run('patronictl backup', loud=True)
     return list(nodes)
@@ -193,7 +193,7 @@ def pitr(site: Site) -> None:
 
 def pitr_s3(site: Site) -> None:
     with s3.s3_server(site):
-        nodes = start(site, f"--synchronous --backup-repo '{s3.URL}'", s3.ENVIRONMENT)
+        nodes = start(site, f"--synchronous --unencrypted --backup-repo '{s3.URL}'", s3.ENVIRONMENT)
         with ContinuousWriter(nodes) as writer:
             across_failover(nodes, writer)
 

@@ -36,10 +36,14 @@ struct ConfigurationDraft {
         if version < 13 { parameters["wal_keep_segments"] = 8 } else { parameters["wal_keep_size"] = "128MB" }
         tree = [
             "scope": .string(Self.placeholder), "name": .string(host),
-            "restapi": ["listen": .string("\(listen):8008"), "connect_address": .string("\(own):8008")],
+            "restapi": [
+                "listen": .string("\(listen):8008"), "connect_address": .string("\(own):8008"),
+                "authentication": Self.placeholderCredentials(for: "admin"),
+            ],
             "bootstrap": [
                 "dcs": [
                     "ttl": 30, "loop_wait": 10, "retry_timeout": 10, "maximum_lag_on_failover": 1_048_576,
+                    "synchronous_mode": "quorum",
                     "postgresql": ["use_pg_rewind": true, "use_slots": true, "parameters": .object(parameters)],
                 ],
                 "initdb": [["encoding": "UTF8"], "data-checksums"],

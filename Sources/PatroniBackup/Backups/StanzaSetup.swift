@@ -27,6 +27,8 @@ package struct StanzaProposal: Sendable {
 package struct MemberBackupCheck: Sendable, Hashable, Codable {
     /// Equal on two members only if they access the same stanza. Nil if the stanza does not exist.
     package var stanzaIdentity: String?
+    /// Nil from an earlier release.
+    package var hasBackups: Bool?
     package var isArchiveModeOn: Bool
     /// Whether the agent and PostgreSQL already use the proposed settings, apart from a pending restart.
     package var isApplied: Bool
@@ -51,6 +53,7 @@ package struct MemberBackupCheck: Sendable, Hashable, Codable {
 
     private enum CodingKeys: String, CodingKey {
         case stanzaIdentity = "stanza_identity"
+        case hasBackups = "has_backups"
         case isArchiveModeOn = "archive_mode"
         case isApplied = "applied"
         case isEncrypted = "encrypted"
@@ -90,8 +93,11 @@ struct StanzaSetup: Sendable {
             try await repository.requireUsable(dataDirectory: member.postgres.dataDirectory)
         }
         var missingSegment: WALSegmentName?
+        var hasBackups = false
         let identity = try await withConfigurationFile { () async throws(BackupError) -> String? in
-            guard let database = try await stanza.pgBackRest.info().currentDatabase else { return nil }
+            let info = try await stanza.pgBackRest.info()
+            guard let database = info.currentDatabase else { return nil }
+            hasBackups = !info.backups.isEmpty
             if isPrimary { missingSegment = try await requireOwnStanza(database) }
             return "\(database.systemIdentifier) \(try await stanza.pgBackRest.archiveInfoModificationTime())"
         }
@@ -101,7 +107,7 @@ struct StanzaSetup: Sendable {
             !isOn || (member.backup.archiveCommand.map(member.backup.addingOwnerCheck) ?? command) == command
         let live = try MemberStanza(stanza.settings, of: member)
         return MemberBackupCheck(
-            stanzaIdentity: identity, isArchiveModeOn: isOn,
+            stanzaIdentity: identity, hasBackups: hasBackups, isArchiveModeOn: isOn,
             isApplied: member.backup.shared == stanza.settings && usesCommand
                 && (!stanza.isManaged || member.backup.ownerID == ownerID),
             isEncrypted: stanza.configuration.map { _ in member.backup.credentials.passphrase != nil },

@@ -26,6 +26,16 @@ package enum BackupRepository: Sendable, Hashable, CustomStringConvertible {
     }
 
     /// The text that ``init(_:)`` parses.
+    /// Returns an error if a new stanza would be stored unencrypted outside the cluster's own storage.
+    package func encryptionProblem(hasPassphrase: Bool, allowsUnencrypted: Bool) -> String? {
+        guard case .s3 = self, !hasPassphrase, !allowsUnencrypted else { return nil }
+        return """
+            backups to S3 require a passphrase, which cannot be added later
+            HINT: Set backup.passphrase on every member (for "patroni init", PATRONI_BACKUP_PASSPHRASE), and keep a copy \
+            outside the cluster. To store the backups unencrypted, add --unencrypted.
+            """
+    }
+
     package var description: String {
         switch self {
         case .directory(let path): path.string

@@ -34,10 +34,12 @@ struct BackupSetupCommand: ControlCommand {
         Int?
     @Option(help: "Hour of the day (UTC) at which a backup starts (default: 1)") var hour: Int?
     @Option(help: "Days between full backups (default: 7)") var fullEveryDays: Int?
-    @Option(help: "Recovery window in days (default: 14)") var keepDays: Int?
+    @Option(help: "Recovery window in days. Required for a stanza that already has backups (default: 14)") var keepDays:
+        Int?
     @Option(help: "Days between restore tests, or 0 for none (default: 0)") var verifyEveryDays: Int?
     @Flag(help: "Use the stanza even if it belongs to another cluster, which can then no longer archive WAL")
     var takeOver = false
+    @Flag(help: "Allow a new stanza on S3 without a passphrase") var unencrypted = false
     @OptionGroup var force: ForceOption
 
     func validate() throws {
@@ -72,6 +74,7 @@ struct BackupSetupCommand: ControlCommand {
         }
         let isNew = checks[leader.name]?.stanzaIdentity == nil
         if !isNew { try Self.requireSameStanza(checks, in: view, settings) }
+        try requireExplicitChoices(for: settings, checks[leader.name], view)
         let isTakeover = takeOver && !isNew
         let gap = try await Self.waitForBacklog(from: checks[leader.name]?.missingSegment, proposal, in: view, session)
         session.terminal.printLine(
@@ -105,6 +108,29 @@ struct BackupSetupCommand: ControlCommand {
             return try await client.list()
         }
         session.terminal.write("Backups are set up.\n" + BackupListCommand.ranges(catalog))
+    }
+
+    /// Throws if a default would expose new backups, or delete backups that were taken under another retention.
+    private func requireExplicitChoices(
+        for settings: BackupSettings, _ check: MemberBackupCheck?, _ view: ClusterView
+    ) throws(ControlError) {
+        guard let repository = settings.repository, let check else { return }
+        if check.stanzaIdentity == nil,
+            let problem = repository.encryptionProblem(
+                hasPassphrase: check.isEncrypted == true, allowsUnencrypted: unencrypted)
+        {
+            throw .failed(problem)
+        }
+        let old = try? view.backupSettings()
+        guard check.stanzaIdentity != nil, check.hasBackups != false, keepDays == nil,
+            old?.repository != repository || old?.stanza != settings.stanza
+        else { return }
+        throw .failed(
+            """
+            stanza "\(settings.stanza)" already has backups, and the next backup would delete those that no recovery \
+            within the last \(settings.keepDays) days needs
+            HINT: Specify the recovery window with --keep-days. Nothing was changed.
+            """)
     }
 
     /// Returns the `backup` section with the given options. The other settings keep their values.

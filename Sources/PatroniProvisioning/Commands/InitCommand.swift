@@ -45,7 +45,7 @@ struct InitCommand: NodeCommand {
     @Flag(
         name: [.customLong("synchronous"), .customLong("sync")],
         help: """
-            Use synchronous replication. Commits wait for a standby if one is available. A failover takes seconds and \
+            Use synchronous replication, which is the default. Commits wait for a standby if one is available. A failover takes seconds and \
             loses no acknowledged commit.
             """)
     var synchronous = false
@@ -54,8 +54,7 @@ struct InitCommand: NodeCommand {
         name: [.customLong("asynchronous"), .customLong("async")],
         help: """
             Use asynchronous replication. Commits do not wait for a standby. A failover takes longer than with \
-            --synchronous and might lose the latest commits. If you specify neither option, init prompts you to \
-            choose. With --yes or without a terminal, the default is asynchronous.
+            --synchronous and might lose the latest commits.
             """)
     var asynchronous = false
 
@@ -91,7 +90,7 @@ struct InitCommand: NodeCommand {
 
     @Flag(
         name: [.customLong("yes"), .customShort("y")],
-        help: "Do not prompt for the replication mode or for confirmation.")
+        help: "Do not prompt for confirmation.")
     var yes = false
 
     func validate() throws {
@@ -223,13 +222,7 @@ struct InitCommand: NodeCommand {
         return tree
     }
 
-    /// Returns the replication mode of the new cluster. Prompts for it if the command is interactive and no option
-    /// specifies the mode.
-    func replicationMode(on host: Host) async throws(NodeError) -> InitialReplicationMode {
-        if synchronous { return .synchronous }
-        if asynchronous || yes || !host.isInteractive { return .asynchronous }
-        return try await InitialReplicationMode.prompt(on: host)
-    }
+    var replicationMode: InitialReplicationMode { asynchronous ? .asynchronous : .synchronous }
 
     /// Throws if an option contradicts the replication mode of the first run, because a repeated `init` cannot change
     /// the mode. Otherwise prints the mode with which an unfinished setup resumes.
@@ -305,12 +298,11 @@ struct InitCommand: NodeCommand {
         try await preflight.check(node, &plan)
         let sourceLines = try await dataSource.apply(to: &plan, binDirectory: options.binDir, on: host)
         if let dcs { try await requireUnusedClusterName(inDCS: dcs, from: host) }
-        let mode = try await replicationMode(on: host)
-        plan.settings.set(mode.setting, at: ["bootstrap", "dcs", "synchronous_mode"])
-        var changes = sourceLines + accessLines + ["use \(mode.rawValue) replication"]
+        plan.settings.set(replicationMode.setting, at: ["bootstrap", "dcs", "synchronous_mode"])
+        var changes = sourceLines + accessLines + ["use \(replicationMode.rawValue) replication"]
         changes += adopt ? [] : DiskLimits(volumeOf: database.dataDirectory)?.apply(to: &plan.settings) ?? []
         changes += try adoption?.settings.verifyPreserved(in: plan.settings) ?? []
-        changes += try await NodeBackupSetup(host: host).plan(repository: backup.repository, scope: cluster, &plan)
+        changes += try await NodeBackupSetup(host: host).plan(backup, scope: cluster, &plan)
         for cluster in await DebianClusterRegistry(host: host).clusters(owning: database.dataDirectory) {
             changes.append(
                 """

@@ -1,4 +1,4 @@
-// `patroni join ADDRESS --token TOKEN`: sets up a new node as a streaming replica or a witness.
+// `patroni join ADDRESS`: sets up a new node as a streaming replica or a witness.
 
 import ArgumentParser
 import PatroniClusterModel
@@ -19,14 +19,14 @@ struct JoinCommand: NodeCommand {
     @Argument(help: ArgumentHelp("IP address or host name of the node that issued the token.", valueName: "node"))
     var machine: String
 
-    @Option(name: .customLong("token"), help: "Join token, as printed by \"patroni init\" or \"patroni token\".")
+    @Option(name: .customLong("token"), help: "Join token. Other users of this node can read it in the process list.")
     var token: String?
 
     @Option(
         name: .customLong("token-file"),
-        help: "Read the join token from this file, so that it does not appear in the process list.",
+        help: "Read the join token, as printed by \"patroni init\" or \"patroni token\", from this file.",
         completion: .file(),
-        transform: { try FileReading.text(FilePath($0), limit: 4096) })
+        transform: { try FileReading.userText(FilePath($0), limit: 4096) })
     var tokenFile: String?
 
     @Flag(

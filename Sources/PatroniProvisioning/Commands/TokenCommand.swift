@@ -91,8 +91,9 @@ struct TokenCommand: NodeCommand {
         return entry
     }
 
+    /// `echo` is built into the shell, so no process has the token in its arguments, which all users can read.
     static func joinCommandLine(_ node: NodeRecord, _ token: JoinToken) -> String {
-        "patroni join \(node.address) --token \(token)"
+        "echo \(token) | patroni join \(node.address) --token-file /dev/stdin"
     }
 
     /// The text that follows the command line.

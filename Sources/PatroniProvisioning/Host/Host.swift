@@ -14,8 +14,6 @@ struct Host: Sendable {
         Output.write(prompt, to: STDOUT_FILENO)
         return readLine()
     }
-    /// Whether both standard input and standard output are terminals.
-    var isInteractive = SystemInfo.isTerminal(STDIN_FILENO) && SystemInfo.isTerminal(STDOUT_FILENO)
 
     var services: Services { Services(tools: tools) }
     var toolsAsPostgresUser: ToolRunner { tools.running(as: layout.postgresUser) }

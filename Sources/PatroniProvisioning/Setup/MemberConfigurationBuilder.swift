@@ -34,8 +34,9 @@ struct MemberConfigurationBuilder: Sendable {
             "restapi": ["authentication": ["username": "admin", "password": .string(passwords.restAPI)]],
             "bootstrap": [
                 "dcs": [
-                    "ttl": 30, "loop_wait": 10, "retry_timeout": 10, "failsafe_mode": true, "synchronous_mode": false,
-                    "sealed_failover_silence": 2,
+                    "ttl": 30, "loop_wait": 10, "retry_timeout": 10, "failsafe_mode": true,
+                    "synchronous_mode": "quorum",
+                    "sealed_failover_silence": 2, "manage_synchronized_standby_slots": true,
                     "postgresql": ["use_pg_rewind": true],
                 ],
                 "initdb": [["encoding": "UTF8"], ["locale": .string(locale)], "data-checksums"],

@@ -20,6 +20,9 @@ struct BackupOptions: ParsableArguments {
             """, valueName: "path-or-url"))
     var repository: String?
 
+    @Flag(name: .customLong("unencrypted"), help: "Allow backups to S3 without a passphrase.")
+    var allowsUnencrypted = false
+
     /// Throws if the option contradicts the first run, because a repeated `init` cannot change the repository.
     func requireSameAsFirstRun(_ node: NodeRecord, on host: Host) throws(NodeError) {
         let settings = node.unfinishedSetupPlan?.settings ?? (try? LocalMember(host))?.settings
@@ -60,8 +63,8 @@ struct NodeBackupSetup {
     // MARK: init
 
     /// Checks the repository and adds it to the plan. Returns the lines for the plan's description.
-    func plan(repository text: String?, scope: String, _ plan: inout SetupPlan) async throws(NodeError) -> [String] {
-        guard let text else {
+    func plan(_ options: BackupOptions, scope: String, _ plan: inout SetupPlan) async throws(NodeError) -> [String] {
+        guard let text = options.repository else {
             guard let source = plan.restoreSource else { return [] }
             // "backup setup --take-over" needs the source's secrets on every node, and "join" copies them from this one.
             Self.add(source.credentials, try source.credentials.s3CAFile.map(OwnedFile.read), to: &plan, host.layout)
@@ -87,6 +90,11 @@ struct NodeBackupSetup {
                     """)
             }
             throw NodeError(BackupError.foreignStanza(settings.stanza, database).description)
+        }
+        if let problem = settings.repository?.encryptionProblem(
+            hasPassphrase: credentials.passphrase != nil, allowsUnencrypted: options.allowsUnencrypted)
+        {
+            throw NodeError(problem)
         }
         plan.settings.set(["repository": .string(text)], at: Self.sectionPath)
         plan.settings.set(.string(BackupSettings.makeOwnerID()), at: ["bootstrap", "dcs", BackupSettings.ownerKey])
