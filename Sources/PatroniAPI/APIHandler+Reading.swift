@@ -155,7 +155,8 @@ extension APIHandler {
 
     func dynamicConfigurationPage(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         guard let stored = try await currentOrCachedCluster().configuration else { throw .errorPage(502) }
-        return .json(200, .object(stored.values))
+        let isAuthorized = await accessDeniedResponse(request, .authorizedClients) == nil
+        return .json(200, .object(isAuthorized ? stored.values : HarmlessSettings.masking(stored.values)))
     }
 
     func failsafeMembers(_ request: ServerRequest) throws(APIError) -> ServerResponse {

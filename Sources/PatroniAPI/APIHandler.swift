@@ -51,6 +51,12 @@ final class APIHandler: RequestHandler {
         accessControl.withLock { $0 = new }
     }
 
+    /// Only protected routes read a body.
+    func needsBody(of request: ServerRequest) -> Bool {
+        guard let route = Route.find(request.method, request.path), route.access != .anybody else { return false }
+        return accessControl.withLock { $0 }.authenticationFailure(of: request) == nil
+    }
+
     /// Responds from memory if the cached status is recent enough. Returns nil if the request needs asynchronous work.
     func immediateResponse(to request: ServerRequest) -> ServerResponse? {
         guard let route = Route.find(request.method, request.path) else {
@@ -102,13 +108,13 @@ final class APIHandler: RequestHandler {
         }
     }
 
-    private func accessDeniedResponse(_ request: ServerRequest, _ requiredAccess: Route.Access) async -> ServerResponse?
-    {
+    func accessDeniedResponse(_ request: ServerRequest, _ requiredAccess: Route.Access) async -> ServerResponse? {
         if requiredAccess == .anybody { return nil }
         let access = accessControl.withLock { $0 }
         let picture = publishedStatus.current
+        let members = (picture.cluster ?? picture.lastClusterWithLeader)?.members ?? []
         return await access.accessDeniedResponse(
-            request, members: (picture.cluster?.members ?? []) + picture.otherCitusGroupMembers,
+            request, members: members + picture.otherCitusGroupMembers,
             countsMembers: requiredAccess == .authorizedClients)
     }
 

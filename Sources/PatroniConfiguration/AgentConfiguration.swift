@@ -98,7 +98,7 @@ package struct RestAPISettings: Sendable, Equatable {
         self.connectAddress = connectAddress
     }
 
-    /// Whether the API has no access control, so that any client that reaches the port can change anything.
+    /// Whether no access check is configured.
     package var hasNoAccessControl: Bool {
         let asksForCertificates = tls.map { $0.verifyClient != .none } ?? false
         return credentials == nil && allowlist.isEmpty && !allowlistIncludesMembers && !asksForCertificates
@@ -186,7 +186,6 @@ package struct ClientTLSSettings: Sendable, Equatable {
 package struct APIClientSettings: Sendable, Equatable {
     package var credentials: Credentials?
     package var tls = ClientTLSSettings()
-    package var relaxesCertificateChecks = false
 
     package init() {}
 }

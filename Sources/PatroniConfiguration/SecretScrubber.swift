@@ -5,7 +5,7 @@ import PatroniSupport
 
 /// Masks settings by their names, and removes the values of those settings from any other text.
 package struct SecretScrubber: Sendable {
-    private static let mask = "***"
+    private static let mask = HarmlessSettings.mask
     /// Replacing shorter values would make the text unreadable, and reveal them by their context.
     private static let minimumLength = 4
     private static let secretWords = ["passw", "passphrase", "secret", "token", "conninfo", "credential"]
@@ -21,6 +21,8 @@ package struct SecretScrubber: Sendable {
     package init(_ configurations: [JSONObject]) {
         var found: Set<String> = []
         for tree in configurations {
+            // A short value that only might be a secret would also match unrelated text.
+            found.formUnion(HarmlessSettings.maskedTexts(in: tree).filter { $0.count >= 8 })
             _ = Self.transform(.object(tree), at: []) { text, treatment in
                 found.formUnion(
                     Self.secrets(in: text, treatment).flatMap { $0.split(separator: "\n").map { String($0) } })
@@ -41,6 +43,9 @@ package struct SecretScrubber: Sendable {
         }.joined(separator: "\n")
     }
 
+    /// Returns a configuration with only its harmless values.
+    package func scrub(configuration: JSONObject) -> JSON { scrub(.object(HarmlessSettings.masking(configuration))) }
+
     package func scrub(_ json: JSON) -> JSON {
         Self.transform(json, at: []) { text, treatment in
             switch treatment {
@@ -56,7 +61,11 @@ package struct SecretScrubber: Sendable {
     private static func maskingChangedValues(in line: String) -> String {
         guard strstr(line, "Changed ") != nil, let start = line.firstRange(of: "Changed "),
             let values = line[start.upperBound...].firstRange(of: " from '"),
-            treatment(at: [String(line[start.upperBound..<values.lowerBound])]) != .keep
+            line[values.upperBound...].split(separator: "' to '").contains(where: { quoted in
+                let value = String(quoted[..<(quoted.lastIndex(of: "'") ?? quoted.endIndex)])
+                let name = String(line[start.upperBound..<values.lowerBound])
+                return value != "None" && HarmlessSettings.masking(value, ofParameter: name) != value
+            })
         else { return line }
         return "\(line[..<values.lowerBound]) to \(mask)"
     }

@@ -101,8 +101,6 @@ extension ZooKeeperSettings {
         var tls = ClientTLSSettings()
         tls.caFile = reader.path("\(section).cacert")
         tls.verifiesServer = reader.flag("\(section).verify")
-        // For compatibility with Patroni, verify the server certificate's issuer but not its host name.
-        tls.verifiesHostname = false
         tls.identity = reader.tlsIdentity(
             "\(section).cert", key: "\(section).key", password: "\(section).key_password")
         return tls

@@ -10,12 +10,10 @@ import PatroniPorts
 import PatroniSupport
 
 extension Etcd3Settings {
-    /// Returns the settings with two adjustments. If no CA file is configured, etcd server certificates are not
-    /// verified (DCS-084). patronictl uses only the configured servers, because it reads once and exits.
-    func withTLSAndEndpointDefaults(isControlClient: Bool = false) -> Etcd3Settings {
+    /// patronictl uses only the configured servers, because it reads once and exits.
+    func withEndpointDefaults(isControlClient: Bool) -> Etcd3Settings {
         var settings = self
         if isControlClient { settings.usesOnlyConfiguredEndpoints = true }
-        if tls.caFile == nil { settings.tls.verifiesServer = false }
         return settings
     }
 }
@@ -96,14 +94,14 @@ package enum DCSFactory {
         case .etcd(let settings):
             return try leased { () throws(HTTPFailure) in
                 let gateway = try Etcd2Gateway(
-                    settings.withTLSAndEndpointDefaults(isControlClient: isControl), seed: seed, time: time,
+                    settings.withEndpointDefaults(isControlClient: isControl), seed: seed, time: time,
                     logger: logger)
                 return Etcd2Server(gateway, path: path, time: time)
             }
         case .etcd3(let settings):
             return try leased { () throws(HTTPFailure) in
                 let gateway = try EtcdGateway(
-                    settings: settings.withTLSAndEndpointDefaults(isControlClient: isControl), seed: seed, time: time,
+                    settings: settings.withEndpointDefaults(isControlClient: isControl), seed: seed, time: time,
                     logger: logger,
                     membershipFile: isControl ? nil : EtcdMembership.path(scope: cluster.scope),
                     localHost: isControl ? nil : configuration.restAPI.connectAddress.host)
@@ -134,9 +132,9 @@ package enum DCSFactory {
         guard let keys = dcs?.backend as? SessionKeyBackend else { return nil }
         switch (settings, keys.server) {
         case (.etcd3(let settings), let server as EtcdServer):
-            return await server.gateway.reload(settings.withTLSAndEndpointDefaults(), by: deadline)
+            return await server.gateway.reload(settings, by: deadline)
         case (.etcd(let settings), let server as Etcd2Server):
-            return await server.gateway.reload(settings.withTLSAndEndpointDefaults())
+            return await server.gateway.reload(settings)
         case (.consul(let settings), let server as ConsulServer):
             let problem = await server.gateway.reload(settings)
             if problem == nil { server.service?.reregister() }

@@ -21,8 +21,7 @@ package final class MemberClient: PeerClient {
     private let senderIdentity: @Sendable () -> PeerIdentity?
     let time: any TimeSource
 
-    /// Creates the client. Throws if a certificate is unusable. The agent always passes settings with
-    /// `relaxesCertificateChecks` enabled (API-205).
+    /// Creates the client. Throws if a certificate is unusable.
     package init(
         _ control: APIClientSettings, time: any TimeSource = SystemClock(), logger: Logger? = nil,
         senderIdentity: @escaping @Sendable () -> PeerIdentity? = { nil }
@@ -32,7 +31,7 @@ package final class MemberClient: PeerClient {
         // Reuse a connection only if it has been idle for less than two seconds, because firewalls can silently drop
         // idle connections. In effect, only frequent requests such as heartbeats reuse connections.
         transport = try HTTPTransport(
-            tls: control.effectiveTLSSettings, time: time, logger: logger, idleLimit: .seconds(2))
+            tls: control.tls, time: time, logger: logger, idleLimit: .seconds(2))
         self.logger = logger
         self.time = time
     }
@@ -40,7 +39,7 @@ package final class MemberClient: PeerClient {
     /// Applies new credentials and certificates (CFG-082, CFG-084, CFG-085). On failure, the previous credentials and
     /// certificates stay in use.
     package func reload(_ control: APIClientSettings) async throws(HTTPFailure) {
-        try await transport.applyTLSSettings(control.effectiveTLSSettings)
+        try await transport.applyTLSSettings(control.tls)
         credentials.withLock { $0 = control.credentials }
     }
 
@@ -192,17 +191,5 @@ package final class MemberClient: PeerClient {
             request.addBasicAuthentication(username: credentials.username, password: credentials.password)
         }
         return request
-    }
-}
-
-extension APIClientSettings {
-    /// The effective TLS settings. `relaxesCertificateChecks` disables verification of the server certificate. If a
-    /// client certificate is configured, it disables only the host name check.
-    fileprivate var effectiveTLSSettings: ClientTLSSettings {
-        var tls = tls
-        if relaxesCertificateChecks {
-            if tls.identity == nil { tls.verifiesServer = false } else { tls.verifiesHostname = false }
-        }
-        return tls
     }
 }

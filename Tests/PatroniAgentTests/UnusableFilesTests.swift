@@ -110,26 +110,18 @@ import Testing
 
     @Test(
         arguments: [
-            ("{etcd3: {url: 'https://h:1'}}", "etcd3.cacert"), ("{etcd: {host: h, protocol: https}}", "etcd.cacert"),
-            ("{etcd3: {url: 'https://h:1', cacert: a}}", nil), ("{etcd3: {host: h}}", nil),
-            ("{zookeeper: {hosts: [h], use_ssl: true}}", "zookeeper.cacert"),
-            ("{zookeeper: {hosts: [h], use_ssl: true, cacert: a}}", nil),
-            ("{zookeeper: {hosts: [h], use_ssl: true, verify: false}}", nil),
-            ("{etcd3: {host: h}, restapi: {certfile: c}, ctl: {cacert: a}}", "ctl.certfile"),
-            ("{etcd3: {host: h}, restapi: {certfile: c}, ctl: {cacert: a, certfile: c}}", nil),
-        ] as [(String, String?)])
-    func `TLS that does not authenticate the server is a warning`(patch: String, missing: String?) throws {
+            ("{}", false), ("{ctl: {cacert: a}}", true), ("{restapi: {cafile: a}}", true),
+            ("{ctl: {certfile: c}}", true),
+            ("{ctl: {cacert: a, insecure: true}}", false),
+        ])
+    func `an agent verifies the other members if a CA is configured`(patch: String, verifies: Bool) throws {
         let base: JSONObject = [
-            "scope": "s", "name": "m", "restapi": ["listen": "127.0.0.1:1"],
+            "scope": "s", "name": "m", "restapi": ["listen": "127.0.0.1:1"], "etcd3": ["host": "h"],
             "postgresql": ["listen": "127.0.0.1:1", "data_dir": "/nonexistent/data"],
         ]
         let values = try #require(try YAML.parse(patch).object)
-        let findings = Preflight.serverVerificationFindings(try AgentConfiguration(local: base.patched(with: values)))
-        #expect(findings.count == (missing == nil ? 0 : 1), "\(findings)")
-        if let missing, let finding = findings.first {
-            #expect(finding.verdict == .warning)
-            #expect(finding.detail.contains("\"\(missing)\""), "\(finding)")
-        }
+        let tls = try AgentConfiguration(local: base.patched(with: values)).apiClient.tls
+        #expect(tls.verifiesServer == verifies && !tls.verifiesHostname)
     }
 
     @Test func `a wrong bin_dir is called that`() async throws {

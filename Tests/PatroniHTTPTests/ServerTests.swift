@@ -7,6 +7,24 @@ import TestSupport
 import Testing
 
 @Suite("HTTP server", .fewAtATime) struct ServerTests {
+    @Test func `the bodies of all connections have a limit, which small requests are exempt from`() async throws {
+        func post(_ size: Int, to path: String, on rig: Rig) async throws -> RawClient {
+            let client = try await RawClient(rig.port)
+            client.push(
+                "POST \(path) HTTP/1.1\r\nContent-Length: \(size)\r\n\r\n" + String(repeating: "x", count: size))
+            return client
+        }
+        try await withServer({ $0.limits.maximumTotalBodySize = 500_000 }) { rig in
+            let held = try await post(490_000, to: "/held", on: rig)
+            try await rig.handler.waitUntilHeld(1)
+            #expect(try await post(400_000, to: "/", on: rig).waitForEnd().hasPrefix("HTTP/1.1 503"))
+            #expect(try await post(30_000, to: "/", on: rig).wait { $0.hasSuffix(".") }.contains("30000 bytes"))
+            rig.handler.release()
+            _ = try await held.wait { $0.hasSuffix(".") }
+            #expect(try await post(400_000, to: "/", on: rig).wait { $0.hasSuffix(".") }.contains("400000 bytes"))
+        }
+    }
+
     @Test func `a connection is kept and serves one request after another`() async throws {
         try await withServer { rig in
             let client = try await RawClient(rig.port)

@@ -13,6 +13,7 @@ struct AccessControl: Sendable {
     private let allowedNetworks: [IPNetwork]
     private let allowedHostNames: [String]
     private let allowlistIncludesMembers: Bool
+    private let hasNoChecks: Bool
     private let requiresCertificate: Bool
     /// The accepted values of the `Authorization` header after `Basic `. Empty if no password is required.
     private let acceptedAuthorizations: [String]
@@ -31,6 +32,7 @@ struct AccessControl: Sendable {
             } ?? []
         self.time = time
         hasAllowlist = !settings.allowlist.isEmpty
+        hasNoChecks = settings.hasNoAccessControl
     }
 
     /// Whether clients must present a password or a certificate. An IP allowlist alone does not count as
@@ -48,16 +50,32 @@ struct AccessControl: Sendable {
     }
 
     /// Returns the error response, or nil if the client is authorized. If `countsMembers` is false,
-    /// `allowlist_include_members` is ignored (API-028).
+    /// `allowlist_include_members` is ignored (API-028), and so is the restriction that applies if no check is configured.
     func accessDeniedResponse(
         _ request: ServerRequest, members: [Member], countsMembers: Bool = true
     ) async -> ServerResponse? {
+        if hasNoChecks {
+            guard countsMembers, !Self.isThisHost(request.clientAddress),
+                await !isAllowed(request.clientAddress, members)
+            else { return nil }
+            return .text(
+                403,
+                """
+                Access is denied: without authentication, only this host and the members can make this request. HINT: Set \
+                "restapi.authentication", or add \(request.clientAddress) to "restapi.allowlist".
+                """)
+        }
         let checksMembers = allowlistIncludesMembers && countsMembers
         if hasAllowlist || checksMembers {
             guard await isAllowed(request.clientAddress, checksMembers ? members : []) else {
                 return .text(403, "Access is denied")
             }
         }
+        return authenticationFailure(of: request)
+    }
+
+    /// Returns the error response if the client lacks the certificate or the password. The request's body is not used.
+    func authenticationFailure(of request: ServerRequest) -> ServerResponse? {
         if requiresCertificate, !request.hasClientCertificate { return .text(403, "client certificate required") }
         if acceptedAuthorizations.isEmpty { return nil }
         guard let header = request.header("authorization") else { return unauthorized("no auth header received") }
@@ -71,6 +89,12 @@ struct AccessControl: Sendable {
 
     private func unauthorized(_ text: String) -> ServerResponse {
         .text(401, text, headers: [("WWW-Authenticate", "Basic realm=\"Patroni\"")])
+    }
+
+    private static func isThisHost(_ client: String) -> Bool {
+        guard let client = IPAddress(client) else { return false }
+        return InterfaceAddress.all.contains { $0.address == client }
+            || IPNetwork("127.0.0.0/8")?.contains(client) == true
     }
 
     private func isAllowed(_ client: String, _ members: [Member]) async -> Bool {

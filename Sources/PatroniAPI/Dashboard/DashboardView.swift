@@ -77,7 +77,7 @@ struct DashboardView {
     }
 
     private var settingRows: [JSON] {
-        var own = cluster?.configuration?.values ?? JSONObject()
+        var own = HarmlessSettings.masking(cluster?.configuration?.values ?? [:])
         for key in DynamicSettings.recordKeys { own[key] = nil }
         let defaults: [(String, JSON)] = [
             ("ttl", .int(snapshot.settings.ttl.wholeSeconds)),

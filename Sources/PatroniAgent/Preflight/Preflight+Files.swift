@@ -78,33 +78,44 @@ extension Preflight {
         } + [named].compactMap(\.self)
     }
 
-    /// Warns about TLS connections that do not authenticate the server because a setting is missing. These defaults are
-    /// Patroni's, and stricter ones would disconnect existing clusters. An explicit `verify: false` is not reported.
-    static func serverVerificationFindings(_ local: AgentConfiguration) -> [PreflightFinding] {
-        var findings: [PreflightFinding] = []
-        func warn(_ detail: String, remedy: String) {
-            findings.append(PreflightFinding("TLS verification", .warning, detail, remedy: remedy))
+    /// Warns if the agents cannot authenticate each other, or would reject this member's certificate.
+    func memberVerificationFinding() async -> PreflightFinding? {
+        guard localConfiguration.restAPI.tls != nil else { return nil }
+        guard localConfiguration.apiClient.tls.verifiesServer else {
+            return PreflightFinding(
+                "TLS verification", .warning, "the certificates of the other members are not verified",
+                remedy: "Set \"ctl.cacert\", and do not set \"ctl.insecure\".")
         }
-        let setting = "\"\(local.dcs.sectionName).cacert\""
-        let remedy = "Set \(setting) to the certificate of the CA that signed the server certificates."
-        switch local.dcs {
-        case .etcd(let etcd), .etcd3(let etcd):
-            if etcd.usesTLS, etcd.tls.caFile == nil {
-                warn("the etcd server certificates are not verified, because \(setting) is not set", remedy: remedy)
-            }
-        case .zookeeper(let zooKeeper):
-            if zooKeeper.usesTLS, zooKeeper.tls.verifiesServer, zooKeeper.tls.caFile == nil {
-                warn(
-                    "any certificate that the system trusts is accepted for ZooKeeper, because \(setting) is not set",
-                    remedy: remedy)
-            }
-        case .consul, .embedded, .kubernetes: break
+        let probe = LocalAgentProbe(localConfiguration)
+        guard await probe.fetch("patroni", verifyingIssuer: true, timeout: dcsTimeout) == nil,
+            await probe.fetch("patroni", timeout: dcsTimeout) != nil
+        else { return nil }
+        return PreflightFinding(
+            "TLS verification", .failure, "members with these settings reject this member's certificate",
+            remedy: "Set \"ctl.cacert\" to the CA that has signed \"restapi.certfile\" on every member.")
+    }
+
+    /// Warns if other users read a log that the agent will make private. This property performs blocking disk I/O.
+    var logModeFinding: PreflightFinding? {
+        let options = localConfiguration.log.options
+        guard options.fileMode == nil, let file = options.directory?.appending("patroni.log"),
+            (try? FileReading.kind(file)) == .file, let mode = try? FileOwnership.of(file)?.mode, mode & 0o004 != 0
+        else { return nil }
+        return PreflightFinding(
+            "log file", .warning, "\"\(file)\" is readable by all users, which the agent will change",
+            remedy: "Add a log collector to the file's group, or set \"log.mode\".")
+    }
+
+    /// Reports a `pooler.ini` that PgBouncer's controller refuses. This property performs blocking disk I/O.
+    var poolerFinding: PreflightFinding? {
+        let local = localConfiguration
+        guard
+            let file = PoolerSettings.file(
+                configured: local.postgres.poolerFile, scope: local.scope, name: local.name.text)
+        else { return nil }
+        do throws(ConfigurationError) { _ = try PoolerSettings(contentsOf: file).authorityFiles() } catch {
+            return PreflightFinding("pooler", .warning, "\(error)")
         }
-        if local.restAPI.tls != nil, !local.apiClient.tls.verifiesServer {
-            warn(
-                "the certificates of the other members are not verified, because \"ctl.certfile\" is not set",
-                remedy: "Set \"ctl.cacert\", \"ctl.certfile\" and \"ctl.keyfile\".")
-        }
-        return findings
+        return nil
     }
 }

@@ -49,7 +49,8 @@ struct Preflight: Sendable {
         let restPort = await restPortFinding()
         findings.append(restPort)
         findings += await offPool { certificateFindings }
-        findings += Self.serverVerificationFindings(localConfiguration)
+        findings += [await memberVerificationFinding()].compactMap { $0 }
+        findings += await offPool { [logModeFinding, poolerFinding].compactMap { $0 } }
         findings.append(await offPool { fencerAndWatchdogFinding(search) })
         let (ofDCS, manifest) = await dcs
         findings += ofDCS + (await etcdFindings())
@@ -88,7 +89,8 @@ struct Preflight: Sendable {
 
     private var restAPIProtectionFinding: PreflightFinding {
         guard let openness = configuration.unprotectedAPIWarning else {
-            return .ok("REST API's access", "access is restricted")
+            return .ok(
+                "REST API's access", "access is restricted, also to the values in GET /config that could be secrets")
         }
         return PreflightFinding("REST API's access", .warning, openness)
     }

@@ -28,7 +28,7 @@ struct MemberReportCollector: MemberReportCollecting {
             return JSONObject(texts.compactMap { name, text in text.map { (name, .string(scrubber.scrub($0))) } })
         }
         var all = files ?? ["error.txt": "reading the log files timed out\n"]
-        all["configuration.yml"] = .string(YAML.text(scrubber.scrub(.object(configuration.localTree))))
+        all["configuration.yml"] = .string(YAML.text(scrubber.scrub(configuration: configuration.localTree)))
         for (name, page) in pages.pairs { all[name] = .string(scrubber.scrub(page).text() + "\n") }
         return all
     }

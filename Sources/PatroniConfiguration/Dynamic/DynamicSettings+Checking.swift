@@ -83,7 +83,7 @@ extension DynamicSettings {
             return ["the dynamic configuration is nested more than \(JSON.maximumDepth) levels deep"]
         }
         do throws(ConfigurationError) { _ = try DynamicSettings(values) } catch { return error.problems }
-        return []
+        return HarmlessSettings.maskProblems(in: values)
     }
 
     private static func allErrors(_ values: JSONObject) -> [String] {

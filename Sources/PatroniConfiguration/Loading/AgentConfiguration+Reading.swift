@@ -24,7 +24,7 @@ extension AgentConfiguration {
         site = Site(named: reader.text("site"))
         namespace = reader.namespace
         unusedDCSSettings = DCSSettings.configuredButUnused(in: tree)
-        apiClient = APIClientSettings(reader, relaxesCertificateChecks: true)
+        apiClient = APIClientSettings(reader, isAgent: true)
         bootstrap = tree["bootstrap"].map { BootstrapSettings(reader, $0.object ?? JSONObject()) }
         if citus != nil { bootstrap = BootstrapSettings(applyingCitusDefaultsTo: bootstrap) }
         log = LogSettings(reader)
@@ -149,17 +149,19 @@ extension RestAPISettings {
 }
 
 extension APIClientSettings {
-    /// Reads the TLS settings and credentials for calling REST APIs. If `relaxesCertificateChecks` is true, the
-    /// server's host name is not checked, and its certificate is verified only if a client certificate is configured
-    /// (CFG-085). The agent always passes true (CFG-083). `patronictl` passes its configured value.
-    init(_ reader: SettingsReader, relaxesCertificateChecks: Bool) {
+    /// Reads the TLS settings and credentials for calling REST APIs (CFG-083, CFG-085).
+    ///
+    /// An agent checks no host name, because the addresses of pods change, and verifies a certificate only against a
+    /// configured CA. `isInsecure` has the effect of `ctl.insecure`, which does not stop the verification if there is a
+    /// client certificate.
+    init(_ reader: SettingsReader, isAgent: Bool, isInsecure: Bool = false) {
         self.init()
-        self.relaxesCertificateChecks = relaxesCertificateChecks
+        let isInsecure = isInsecure || reader.flag("ctl.insecure")
         credentials = reader.credentials("ctl.authentication") ?? reader.credentials("restapi.authentication")
         tls.caFile = reader.path("ctl.cacert") ?? reader.path("restapi.cafile")
         tls.identity = reader.tlsIdentity("ctl.certfile", key: "ctl.keyfile", password: "ctl.keyfile_password")
-        tls.verifiesServer = !relaxesCertificateChecks || tls.identity != nil
-        tls.verifiesHostname = !relaxesCertificateChecks
+        tls.verifiesServer = tls.identity != nil || !isInsecure && (!isAgent || tls.caFile != nil)
+        tls.verifiesHostname = !isInsecure && !isAgent
     }
 }
 

@@ -123,6 +123,7 @@ extension Etcd3Settings {
                 "no etcd server is configured in section \"\(section)\": expected host, hosts, url, srv or proxy")
         }
         tls.caFile = reader.path("\(section).cacert")
+        tls.verifiesServer = reader.flag("\(section).verify")
         tls.identity = reader.tlsIdentity("\(section).cert", key: "\(section).key")
     }
 

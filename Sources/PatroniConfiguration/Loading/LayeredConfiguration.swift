@@ -106,11 +106,10 @@ package struct LayeredConfiguration: Sendable {
     /// A warning if the REST API has no access control. It is logged at startup and when a reload removes the
     /// protection.
     package var unprotectedAPIWarning: String? {
-        let api = local.restAPI
-        if !api.hasNoAccessControl { return nil }
+        guard local.restAPI.hasNoAccessControl else { return nil }
         return """
-            the REST API has no authentication: any client that can reach \(api.listen) can change the \
-            configuration, and can run commands as the agent's user through archive_command. HINT: Set \
+            the REST API has no authentication: it refuses operators' requests from other hosts than the members', and \
+            every user of those hosts can run commands as the agent's user through archive_command. HINT: Set \
             "restapi.authentication", "restapi.allowlist" or "restapi.verify_client".
             """
     }

@@ -34,7 +34,7 @@ package struct PatronictlConfiguration: Sendable, Equatable {
         scope = reader.nonEmptyText("scope")
         namespace = reader.namespace
         citus = CitusSettings(reader)
-        apiClient = APIClientSettings(reader, relaxesCertificateChecks: insecure || reader.flag("ctl.insecure"))
+        apiClient = APIClientSettings(reader, isAgent: false, isInsecure: insecure)
         dcs = try DCSSettings(tree: tree)
         if let section = tree.value("postgresql.authentication.superuser"), let password = section["password"],
             !password.isNull

@@ -67,7 +67,9 @@ extension Schema {
             help: "Directory for patroni.log. If not set, the agent logs to standard error."),
         Setting(
             "log.mode", .integer(0...511), env: "LOG_MODE",
-            help: "File permissions of the log file, for example 0644 (octal, which is 420 in decimal)."),
+            help:
+                "File permissions of the log file, for example 0644 (octal, which is 420 in decimal). By default, only its owner and group have access."
+        ),
         Setting(
             "log.file_size", .integer(.min ... .max, unit: "B"), default: 25_000_000, env: "LOG_FILE_SIZE",
             help: "Size in bytes at which patroni.log is rotated. 0 or less disables rotation."),
@@ -244,8 +246,8 @@ extension Schema {
         Setting(
             "ctl.insecure", .boolean, default: false, env: "CTL_INSECURE",
             help: """
-                Makes patronictl skip verification of REST API server certificates. If ctl.certfile is set, only \
-                the host name check is skipped.
+                Skips the verification of REST API server certificates. If ctl.certfile is set, only patronictl's \
+                host name check is skipped.
                 """
         ),
         Setting(

@@ -87,7 +87,7 @@ extension Schema {
                 help: "Enables TLS for connections to ZooKeeper."),
             Setting(
                 "\(section).verify", .boolean, default: true, .agentRestart, env: "\(variables)_VERIFY",
-                help: "Verifies that the ZooKeeper server certificates are signed by a trusted CA."),
+                help: "Verifies the ZooKeeper server certificates and their host names."),
             Setting(
                 "\(section).cacert", .text, .agentRestart, env: "\(variables)_CACERT",
                 help: "CA certificate file (PEM) used to verify the ZooKeeper server certificates."),
@@ -156,8 +156,13 @@ extension Schema {
             Setting(
                 "\(section).password", .text, env: "\(variables)_PASSWORD", help: "Password for etcd authentication."),
             Setting(
+                "\(section).verify", .boolean, default: true, env: "\(variables)_VERIFY",
+                help: "Verifies the etcd server certificates and their host names."),
+            Setting(
                 "\(section).cacert", .text, env: "\(variables)_CACERT",
-                help: "CA certificate file (PEM) used to verify the etcd server certificates."),
+                help:
+                    "CA certificate file (PEM) used to verify the etcd server certificates. Defaults to the system's CAs."
+            ),
             Setting(
                 "\(section).cert", .text, env: "\(variables)_CERT", help: "Client certificate file (PEM) for etcd."),
             Setting(

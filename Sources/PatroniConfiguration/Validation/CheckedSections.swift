@@ -67,7 +67,7 @@ struct SectionValidationRules: Sendable {
         + ["etcd", "etcd3"].map { dcs in
             .init(
                 path: dcs, atLeastOneOfKeys: ["host", "hosts", "srv", "srv_suffix", "url", "proxy"],
-                optionalKeys: ["cacert", "cert", "key", "password", "protocol", "username"])
+                optionalKeys: ["cacert", "cert", "key", "password", "protocol", "username", "verify"])
         }
 
     private static let bootstrapSections: [SectionValidationRules] = [

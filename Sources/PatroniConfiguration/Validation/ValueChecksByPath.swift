@@ -24,7 +24,7 @@ struct ValueChecksByPath {
         "citus.database": .string, "citus.group": .integer(0...Int64.max),
         // The code that reads these settings validates their values.
         "consul.scheme": .string, "etcd.protocol": .string, "etcd3.protocol": .string,
-        "zookeeper.use_ssl": .boolean, "zookeeper.verify": .boolean,
+        "zookeeper.use_ssl": .boolean, "zookeeper.verify": .boolean, "etcd.verify": .boolean, "etcd3.verify": .boolean,
         "exhibitor.hosts": .list(of: .string), "exhibitor.port": .integer(1...65_535),
         "consul.port": .integer(1...65_535),
         "kubernetes.ports": .list(of: .mappingWithRequiredKeys([("name", .string), ("port", .integer(1...65_535))])),

@@ -66,7 +66,8 @@ struct ReportCommand: ControlCommand {
             "problems.json": .array(Assessment(facts).problems.map(\.json)),
         ]
         var files = pages.mapValues { scrubber.scrub($0).text() + "\n" }
-        files["configuration.yml"] = YAML.text(scrubber.scrub(.object(facts.cluster.configuration?.values ?? [:])))
+        files["configuration.yml"] = YAML.text(
+            scrubber.scrub(configuration: facts.cluster.configuration?.values ?? [:]))
         files["versions.txt"] = "patronictl \(PatroniVersion.text) (\(ProgramVersion.current))\n"
         return files
     }

@@ -43,7 +43,7 @@ extension DCSProbe {
         guard case .etcd3(let settings) = configuration.dcs,
             await offPool({ EtcdMembership.read(EtcdMembership.path(scope: configuration.scope)) }) == nil,
             let gateway = try? EtcdGateway(
-                settings: settings.withTLSAndEndpointDefaults(isControlClient: true), seed: 0, time: time,
+                settings: settings.withEndpointDefaults(isControlClient: true), seed: 0, time: time,
                 logger: .silent)
         else { return nil }
         let metrics = await gateway.fetchMetrics(by: deadline)

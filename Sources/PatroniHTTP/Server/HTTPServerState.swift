@@ -17,6 +17,8 @@ final class HTTPServerState: Sendable {
     let handler: any RequestHandler
     let time: any TimeSource
     let connections: ConnectionTable
+    /// See ``ServerLimits/maximumTotalBodySize``.
+    let bufferedBodySize = Atomic(0)
     private let currentSettings: Mutex<Settings?> = Mutex(nil)
     private let stopping = Mutex(false)
 

@@ -19,7 +19,9 @@ final class ServerConnection: ChannelDuplexHandler {
 
     private struct IncomingRequest {
         var head: HTTPRequestHead
-        var body = ByteBuffer()
+        /// The request without its body.
+        var request: ServerRequest
+        var body: RequestBody
         var startedAt: Moment
     }
 
@@ -142,7 +144,13 @@ final class ServerConnection: ChannelDuplexHandler {
     }
 
     private func handleRequestHead(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
-        phase = .readingRequestBody(IncomingRequest(head: head, startedAt: server.time.now))
+        let certificate = isTLS ? try? context.pipeline.syncOperations.nioSSL_peerCertificate() : nil
+        let request = ServerRequest(
+            method: head.method.rawValue, target: head.uri, headers: head.headers.map { ($0.name, $0.value) },
+            clientAddress: clientAddress, isTLS: isTLS, hasClientCertificate: certificate != nil)
+        let body = RequestBody(isKept: server.handler.needsBody(of: request), server: server, limits: settings.limits)
+        phase = .readingRequestBody(
+            IncomingRequest(head: head, request: request, body: body, startedAt: server.time.now))
         let declared = head.headers.first(name: "content-length").flatMap { Int($0) } ?? 0
         if declared > settings.limits.maximumBodySize { return sendErrorPageAndClose(status: 413, context) }
         setTimeout(context, isIdle: true, settings.limits.bodyTimeout)
@@ -152,23 +160,15 @@ final class ServerConnection: ChannelDuplexHandler {
     }
 
     private func appendBodyChunk(_ piece: ByteBuffer, _ context: ChannelHandlerContext) {
-        guard case .readingRequestBody(var incoming) = phase else { return }
-        if incoming.body.readableBytes + piece.readableBytes > settings.limits.maximumBodySize {
-            return sendErrorPageAndClose(status: 413, context)
-        }
-        phase = .awaitingRequest
-        incoming.body.writeImmutableBuffer(piece)
-        phase = .readingRequestBody(incoming)
+        guard case .readingRequestBody(let incoming) = phase, let status = incoming.body.append(piece) else { return }
+        sendErrorPageAndClose(status: status, context)
     }
 
     private func dispatchCompleteRequest(_ context: ChannelHandlerContext) {
         guard case .readingRequestBody(let incoming) = phase else { return }
         phase = .responding(incoming)
-        let certificate = isTLS ? try? context.pipeline.syncOperations.nioSSL_peerCertificate() : nil
-        let request = ServerRequest(
-            method: incoming.head.method.rawValue, target: incoming.head.uri,
-            headers: incoming.head.headers.map { ($0.name, $0.value) }, body: Array(incoming.body.readableBytesView),
-            clientAddress: clientAddress, isTLS: isTLS, hasClientCertificate: certificate != nil)
+        var request = incoming.request
+        request.body = incoming.body.bytes
         if let response = server.handler.immediateResponse(to: request) {
             sendResponse(response, to: incoming, context)
             return
@@ -176,7 +176,7 @@ final class ServerConnection: ChannelDuplexHandler {
         setTimeout(context, isIdle: false, Self.unlimitedTimeout)
         let handler = server.handler
         let promise = context.eventLoop.makePromise(of: ServerResponse.self)
-        promise.completeWithTask { await handler.respond(request) }
+        promise.completeWithTask { [request] in await handler.respond(request) }
         promise.futureResult.assumeIsolated().whenSuccess { response in
             guard case .responding = self.phase else { return }
             self.sendResponse(response, to: incoming, context)

@@ -3,13 +3,20 @@
 import PatroniClusterModel
 import PatroniConfiguration
 
-/// Handles requests. Both methods can be called for any HTTP method and path.
+/// Handles requests. The methods can be called for any HTTP method and path.
 package protocol RequestHandler: Sendable {
+    /// Returns whether to keep the body of a request whose head has arrived. Otherwise the other methods receive an empty
+    /// body. This method runs on the event loop and must not block.
+    func needsBody(of request: ServerRequest) -> Bool
     /// Returns a response if one is available without I/O. If the result is nil, the server calls ``respond(_:)``
     /// instead. This method runs on the event loop and must not block.
     func immediateResponse(to request: ServerRequest) -> ServerResponse?
     /// Produces a response asynchronously. It keeps running if the client disconnects.
     func respond(_ request: ServerRequest) async -> ServerResponse
+}
+
+extension RequestHandler {
+    package func needsBody(of request: ServerRequest) -> Bool { true }
 }
 
 /// The listen address, TLS settings and response headers of the server.
@@ -34,6 +41,9 @@ package struct ServerOptions: Sendable {
 package struct ServerLimits: Sendable {
     /// The maximum body size, 1 MiB by default. Larger bodies are rejected with 413.
     package var maximumBodySize = 1 << 20
+    /// The maximum combined size of the bodies of all connections, beyond which requests are rejected with 503. A body that
+    /// is no larger than ``maximumHeadSize`` is not counted, so that large requests cannot exclude those of the members.
+    package var maximumTotalBodySize = 16 << 20
     /// The maximum combined size of the request line and headers, 32 KiB by default.
     package var maximumHeadSize = 32 << 10
     package var handshakeTimeout: Duration = .seconds(10)

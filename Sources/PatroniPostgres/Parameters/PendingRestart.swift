@@ -1,5 +1,6 @@
 // Determines which changed settings require a restart, for publication in the member key (CFG-277).
 
+import PatroniConfiguration
 import PatroniSupport
 
 /// The current value of a setting and its value after a restart.
@@ -21,12 +22,13 @@ struct PendingRestart: Sendable, Hashable {
 
     var isEmpty: Bool { changes.isEmpty }
 
-    /// The value of `pending_restart_reason` (DCS-021), or nil if no restart is pending.
+    /// The value of `pending_restart_reason` (DCS-021), or nil if no restart is pending. It is served without credentials.
     var json: JSONObject? {
         guard !changes.isEmpty else { return nil }
         return JSONObject(
             changes.sorted { $0.key < $1.key }.map { name, change in
-                (name, ["old_value": .string(change.oldValue), "new_value": .string(change.newValue)])
+                func shown(_ value: String) -> JSON { .string(HarmlessSettings.masking(value, ofParameter: name)) }
+                return (name, ["old_value": shown(change.oldValue), "new_value": shown(change.newValue)])
             })
     }
 }
