@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 7b3e6a7097cb287d
+# Rendered by scripts/render-charts from chart 70103536bf6a6d6f
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -10,7 +10,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -28,7 +28,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 ---
 # Source: patroni/templates/secret.yaml
 apiVersion: v1
@@ -39,7 +39,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
   annotations:
     # The volumes survive `helm uninstall`, so their passwords must survive it too.
     helm.sh/resource-policy: keep
@@ -61,7 +61,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
   annotations:
     patroni/cluster: '{"bypass":false,"chosen":["tls"],"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
 type: Opaque
@@ -123,7 +123,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 rules:
 - apiGroups: ['']
   resources: ["configmaps"]
@@ -146,7 +146,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -167,7 +167,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
   annotations:
     patroni/role: primary
 spec:
@@ -193,7 +193,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
   annotations:
     patroni/cluster: '{"bypass":false,"chosen":["tls"],"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
     patroni/role: "replica"
@@ -218,7 +218,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -245,7 +245,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   replicas: 3
   serviceName: "demo-members"
@@ -508,7 +508,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   backoffLimit: 10
   template:
@@ -593,7 +593,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   backoffLimit: 10
   template:

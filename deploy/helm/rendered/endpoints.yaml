@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 7b3e6a7097cb287d
+# Rendered by scripts/render-charts from chart 70103536bf6a6d6f
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -10,7 +10,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -28,7 +28,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 ---
 # Source: patroni/templates/secret.yaml
 apiVersion: v1
@@ -39,7 +39,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
   annotations:
     # The volumes survive `helm uninstall`, so their passwords must survive it too.
     helm.sh/resource-policy: keep
@@ -61,7 +61,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
   annotations:
     patroni/cluster: '{"bypass":true,"chosen":["tls","bypass"],"lock":"both","podsService":"demo-pods","restapiUser":true,"store":"endpoints","tls":false}'
 type: Opaque
@@ -107,7 +107,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 rules:
 - apiGroups: ['']
   resources: ["endpoints"]
@@ -142,7 +142,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 rules:
 - apiGroups: ['']
   resources: [endpoints]
@@ -162,7 +162,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -182,7 +182,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -203,7 +203,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   type: "ClusterIP"
   ports:
@@ -221,7 +221,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
   annotations:
     patroni/cluster: '{"bypass":true,"chosen":["tls","bypass"],"lock":"both","podsService":"demo-pods","restapiUser":true,"store":"endpoints","tls":false}'
     patroni/role: "replica"
@@ -246,7 +246,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -273,7 +273,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
   annotations:
     # Kubernetes deletes the Endpoints together with the Service.
     helm.sh/resource-policy: keep
@@ -290,7 +290,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   replicas: 3
   serviceName: "demo-pods"
@@ -550,7 +550,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   backoffLimit: 10
   template:
@@ -633,7 +633,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   backoffLimit: 10
   template:

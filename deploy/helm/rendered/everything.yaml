@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 7b3e6a7097cb287d
+# Rendered by scripts/render-charts from chart 70103536bf6a6d6f
 ---
 # Source: patroni/templates/policies.yaml
 apiVersion: networking.k8s.io/v1
@@ -9,7 +9,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   podSelector:
     matchLabels:
@@ -45,7 +45,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   maxUnavailable: 2
   selector:
@@ -64,7 +64,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
   annotations:
     patroni/cluster: '{"bypass":true,"chosen":["tls","bypass"],"lock":"both","podsService":"batman-pods","restapiUser":true,"store":"endpoints","tls":true}'
 type: Opaque
@@ -131,6 +131,7 @@ stringData:
     query_wait_timeout = 70
     server_connect_timeout = 2
     server_login_retry = 0.1
+    server_reset_query_always = 1
     server_tls_ca_file = /etc/certificates/ca.crt
     server_tls_sslmode = verify-ca
     stats_users = root
@@ -169,7 +170,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 rules:
 - apiGroups: ['']
   resources: ["endpoints"]
@@ -201,7 +202,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -224,7 +225,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
   annotations:
     team: db
 spec:
@@ -246,7 +247,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   selector:
     application: patroni
@@ -265,7 +266,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
   annotations:
     service.beta.kubernetes.io/aws-load-balancer-internal: "true"
 spec:
@@ -285,7 +286,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
   annotations:
     patroni/cluster: '{"bypass":true,"chosen":["tls","bypass"],"lock":"both","podsService":"batman-pods","restapiUser":true,"store":"endpoints","tls":true}'
     patroni/role: "standby"
@@ -310,7 +311,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -337,7 +338,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
   annotations:
     # Kubernetes deletes the Endpoints together with the Service.
     helm.sh/resource-policy: keep
@@ -354,7 +355,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   replicas: 5
   serviceName: "batman-pods"
@@ -376,7 +377,7 @@ spec:
       annotations:
         # Restarts the pods when `config` changes. A change to `dcs` requires no restart.
         patroni/config: "bac2be3976a2e06d"
-        patroni/pgbouncer: "0b6eb8cbfa3cbc35"
+        patroni/pgbouncer: "0f2300e62c95a1c0"
         prometheus.io/port: "8008"
         prometheus.io/scrape: "true"
     spec:
@@ -731,7 +732,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   backoffLimit: 10
   template:
@@ -797,7 +798,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   secretName: "batman-tls"
   dnsNames:
@@ -832,7 +833,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
     prometheus: main
 spec:
   selector:
@@ -861,7 +862,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
     prometheus: main
 spec:
   groups:

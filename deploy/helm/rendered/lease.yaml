@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 7b3e6a7097cb287d
+# Rendered by scripts/render-charts from chart 70103536bf6a6d6f
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -10,7 +10,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -28,7 +28,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 ---
 # Source: patroni/templates/secret.yaml
 apiVersion: v1
@@ -39,7 +39,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
   annotations:
     # The volumes survive `helm uninstall`, so their passwords must survive it too.
     helm.sh/resource-policy: keep
@@ -61,7 +61,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
   annotations:
     patroni/cluster: '{"bypass":true,"chosen":["tls","bypass"],"lock":"both","podsService":"demo-pods","restapiUser":true,"store":"endpoints","tls":true}'
 type: Opaque
@@ -123,7 +123,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 rules:
 - apiGroups: ['']
   resources: ["endpoints"]
@@ -164,7 +164,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 rules:
 - apiGroups: ['']
   resources: [endpoints]
@@ -184,7 +184,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -204,7 +204,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -225,7 +225,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   type: "ClusterIP"
   ports:
@@ -243,7 +243,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
   annotations:
     patroni/cluster: '{"bypass":true,"chosen":["tls","bypass"],"lock":"both","podsService":"demo-pods","restapiUser":true,"store":"endpoints","tls":true}'
     patroni/role: "replica"
@@ -268,7 +268,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -295,7 +295,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
   annotations:
     # Kubernetes deletes the Endpoints together with the Service.
     helm.sh/resource-policy: keep
@@ -312,7 +312,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   replicas: 3
   serviceName: "demo-pods"
@@ -574,7 +574,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   backoffLimit: 10
   template:
@@ -658,7 +658,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   backoffLimit: 10
   template:

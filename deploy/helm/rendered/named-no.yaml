@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 7b3e6a7097cb287d
+# Rendered by scripts/render-charts from chart 70103536bf6a6d6f
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -10,7 +10,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -28,7 +28,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 ---
 # Source: patroni/templates/backups.yaml
 # pgBackRest reads this in addition to backups.existingSecret. It is a Secret because the agent owns ConfigMaps with these labels.
@@ -40,7 +40,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 stringData:
   chart.conf: |
     [global]
@@ -70,7 +70,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
   annotations:
     patroni/cluster: '{"bypass":false,"chosen":["tls"],"lock":"store","podsService":"no-members","restapiUser":true,"store":"configmaps","tls":true}'
 type: Opaque
@@ -156,6 +156,7 @@ stringData:
     query_wait_timeout = 70
     server_connect_timeout = 2
     server_login_retry = 0.1
+    server_reset_query_always = 1
     server_tls_ca_file = /etc/certificates/ca.crt
     server_tls_sslmode = verify-ca
     stats_users = postgres
@@ -190,7 +191,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 rules:
 - apiGroups: ['']
   resources: ["configmaps"]
@@ -213,7 +214,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -236,7 +237,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   type: "ClusterIP"
   selector:
@@ -256,7 +257,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   selector:
     application: patroni
@@ -275,7 +276,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
   annotations:
     patroni/role: primary
 spec:
@@ -301,7 +302,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
   annotations:
     patroni/cluster: '{"bypass":false,"chosen":["tls"],"lock":"store","podsService":"no-members","restapiUser":true,"store":"configmaps","tls":true}'
     patroni/role: "replica"
@@ -326,7 +327,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -353,7 +354,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   replicas: 3
   serviceName: "no-members"
@@ -374,7 +375,7 @@ spec:
       annotations:
         # Restarts the pods when `config` changes. A change to `dcs` requires no restart.
         patroni/config: "44136fa355b3678a"
-        patroni/pgbouncer: "5d7c085e2d3750ce"
+        patroni/pgbouncer: "71e1bd5f892ca491"
     spec:
       serviceAccountName: "no"
       terminationGracePeriodSeconds: 120
@@ -737,7 +738,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   backoffLimit: 10
   template:
@@ -822,7 +823,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   backoffLimit: 10
   template:

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 7b3e6a7097cb287d
+# Rendered by scripts/render-charts from chart 70103536bf6a6d6f
 ---
 # Source: patroni/templates/policies.yaml
 apiVersion: networking.k8s.io/v1
@@ -9,7 +9,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   podSelector:
     matchLabels:
@@ -49,7 +49,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -66,7 +66,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 ---
 # Source: patroni/templates/settings.yaml
 # The *.yml files of this Secret override the image's configuration, in alphabetical order. An unused file is empty,
@@ -79,7 +79,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
   annotations:
     patroni/cluster: '{"bypass":false,"chosen":["tls"],"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
 type: Opaque
@@ -153,6 +153,7 @@ stringData:
     query_wait_timeout = 70
     server_connect_timeout = 2
     server_login_retry = 0.1
+    server_reset_query_always = 1
     server_tls_ca_file = /etc/certificates/ca.crt
     server_tls_sslmode = verify-ca
     stats_users = postgres
@@ -179,7 +180,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 rules:
 - apiGroups: ['']
   resources: ["configmaps"]
@@ -202,7 +203,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -225,7 +226,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   type: "ClusterIP"
   selector:
@@ -245,7 +246,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   selector:
     application: patroni
@@ -264,7 +265,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
   annotations:
     patroni/role: primary
 spec:
@@ -290,7 +291,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
   annotations:
     patroni/cluster: '{"bypass":false,"chosen":["tls"],"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
     patroni/role: "replica"
@@ -315,7 +316,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -342,7 +343,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   replicas: 3
   serviceName: "demo-members"
@@ -363,7 +364,7 @@ spec:
       annotations:
         # Restarts the pods when `config` changes. A change to `dcs` requires no restart.
         patroni/config: "44136fa355b3678a"
-        patroni/pgbouncer: "2ef49342c05e03ca"
+        patroni/pgbouncer: "dde7d6a91ccb6b45"
     spec:
       serviceAccountName: "demo"
       terminationGracePeriodSeconds: 120
@@ -649,7 +650,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   backoffLimit: 10
   template:
@@ -734,7 +735,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   backoffLimit: 10
   template:

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 7b3e6a7097cb287d
+# Rendered by scripts/render-charts from chart 70103536bf6a6d6f
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -10,7 +10,7 @@ metadata:
     application: patroni
     cluster-name: "tenant-a"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -30,7 +30,7 @@ metadata:
     application: patroni
     cluster-name: "tenant-a"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
   annotations:
     patroni/cluster: '{"bypass":false,"chosen":["tls"],"lock":"store","podsService":"tenant-a-members","restapiUser":true,"store":"configmaps","tls":true}'
 type: Opaque
@@ -92,7 +92,7 @@ metadata:
     application: patroni
     cluster-name: "tenant-a"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 rules:
 - apiGroups: ['']
   resources: ["configmaps"]
@@ -115,7 +115,7 @@ metadata:
     application: patroni
     cluster-name: "tenant-a"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -136,7 +136,7 @@ metadata:
     application: patroni
     cluster-name: "tenant-a"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
   annotations:
     patroni/role: primary
 spec:
@@ -162,7 +162,7 @@ metadata:
     application: patroni
     cluster-name: "tenant-a"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
   annotations:
     patroni/cluster: '{"bypass":false,"chosen":["tls"],"lock":"store","podsService":"tenant-a-members","restapiUser":true,"store":"configmaps","tls":true}'
     patroni/role: "replica"
@@ -187,7 +187,7 @@ metadata:
     application: patroni
     cluster-name: "tenant-a"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -214,7 +214,7 @@ metadata:
     application: patroni
     cluster-name: "tenant-a"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   replicas: 3
   serviceName: "tenant-a-members"
@@ -477,7 +477,7 @@ metadata:
     application: patroni
     cluster-name: "tenant-a"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   backoffLimit: 10
   template:
@@ -562,7 +562,7 @@ metadata:
     application: patroni
     cluster-name: "tenant-a"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.5.0"
+    helm.sh/chart: "patroni-4.0.0"
 spec:
   backoffLimit: 10
   template:

@@ -5,7 +5,7 @@
 {{- $settings := dict
     "listen_addr" "*" "listen_port" 6432 "unix_socket_dir" "/run/pgbouncer" "pidfile" "/run/pgbouncer/pgbouncer.pid"
     "auth_type" "scram-sha-256" "auth_file" "/run/pgbouncer/userlist.txt" "auth_user" .Values.superuser "stats_users" .Values.superuser
-    "pool_mode" "transaction" "max_client_conn" 1000 "default_pool_size" 20 "ignore_startup_parameters" "extra_float_digits"
+    "pool_mode" "transaction" "server_reset_query_always" 1 "max_client_conn" 1000 "default_pool_size" 20 "ignore_startup_parameters" "extra_float_digits"
     "server_login_retry" 0.1 "server_connect_timeout" 2 "query_wait_timeout" 70 "client_login_timeout" 70
     "tcp_keepalive" 1 "tcp_keepidle" 4 "tcp_keepintvl" 2 "tcp_keepcnt" 3 "tcp_user_timeout" 10000 -}}
 {{- if ne (include "patroni.tls" .) "none" -}}
