@@ -232,7 +232,7 @@ upgrade: build ## upgrade clusters from the last release and back, with each DCS
 	@scripts/upgrade $(if $(DCS),--dcs $(DCS))
 
 docs: build-tests ## regenerate the pages about settings, rules and conformance
-	UPDATE_DOCS=1 $(TEST) --filter 'TidyTests.(DocumentsTests|ManualTests)|HeadlineTests'
+	UPDATE_DOCS=1 $(TEST) --filter 'TidyTests.(DocumentsTests|ManualTests)|HeadlineTests|ProblemTests'
 	scripts/conformance-table
 
 clean: ## remove the build products

@@ -157,7 +157,10 @@ let package = Package(
         tests("PatroniDCSTests", ["PatroniSimulation", "PatroniDCS", "KubernetesTestServer"]),
         tests(
             "PatroniPostgresTests",
-            ["PatroniPostgres", "PatroniWALRecovery", "PatroniMajorUpgrade", "PatroniBackup", "PatroniSimulation"]),
+            [
+                "PatroniPostgres", "PatroniWALRecovery", "PatroniMajorUpgrade", "PatroniBackup", "PatroniPooler",
+                "PatroniSimulation",
+            ]),
         tests("PatroniHTTPTests", ["PatroniHTTP"] + http),
         tests("PatroniAPITests", ["PatroniAPI", "PatroniMembers"]),
         tests("PatroniAgentTests", ["PatroniAgent", "PatroniSimulation", logging]),

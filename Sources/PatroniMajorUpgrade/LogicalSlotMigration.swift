@@ -1,6 +1,7 @@
 // Migrates the logical slots of PostgreSQL 16 and older, which pg_upgrade omits.
 
 import PatroniClusterModel
+import PatroniConfiguration
 import PatroniPlatform
 import PatroniPorts
 import PatroniPostgres
@@ -117,5 +118,23 @@ struct LogicalSlotMigration: Sendable {
         var cursor = ByteCursor(Array(data.prefix(4)))
         return cursor.next(UInt32.self) == database
             && !(isMessage && data.dropFirst(24).elementsEqual("patroni\0".utf8))
+    }
+}
+
+extension UpgradeFacts {
+    /// Before version 17, a slot can be migrated if its unconfirmed WAL has no change for it, as with a consumer that polls.
+    @PostgresActor
+    mutating func removeConsumedSlots(
+        of instance: LocalInstance, using login: ConnectionString, by deadline: Moment, time: any TimeSource
+    ) async {
+        guard version < 17, !unconsumedLogicalSlots.isEmpty,
+            let control = try? await instance.controlDataReader.read(by: deadline),
+            let rows = try? await SQLConnection.queryOnce(login, FinalSlotState.query, by: deadline, time: time)
+        else { return }
+        let slots = rows.map(FinalSlotState.init).filter { unconsumedLogicalSlots.contains($0.name) }
+        let consumed = await offPool { [data = instance.settings.dataDirectory] in
+            LogicalSlotMigration.consumed(among: slots, in: data, control, upTo: nil).map(\.name)
+        }
+        unconsumedLogicalSlots.removeAll(where: consumed.contains)
     }
 }

@@ -63,26 +63,12 @@ package final class MajorUpgrader {
         await offPool { [data = instance.settings.dataDirectory] in UpgradeLayout(dataDirectory: data) }
     }
 
-    /// Returns the slots whose unconfirmed WAL has no change for them, as with a consumer that polls.
-    private func findConsumedSlots(among names: [String], by deadline: Moment) async -> [String] {
-        guard let control = try? await instance.controlDataReader.read(by: deadline),
-            let rows = try? await SQLConnection.queryOnce(
-                connections.maintenanceConnectionString, FinalSlotState.query, by: deadline, time: time)
-        else { return [] }
-        let slots = rows.map(FinalSlotState.init).filter { names.contains($0.name) }
-        return await offPool { [data = instance.settings.dataDirectory] in
-            LogicalSlotMigration.consumed(among: slots, in: data, control, upTo: nil).map(\.name)
-        }
-    }
-
     private func readUpgradeContext(_ request: UpgradeRequest, by deadline: Moment) async throws(JobFailure)
         -> UpgradeContext
     {
         var facts = try await UpgradeFacts.read(connections.maintenanceConnectionString, by: deadline, time: time)
-        if facts.version < 17, !facts.unconsumedLogicalSlots.isEmpty {
-            let consumed = await findConsumedSlots(among: facts.unconsumedLogicalSlots, by: deadline)
-            facts.unconsumedLogicalSlots.removeAll(where: consumed.contains)
-        }
+        await facts.removeConsumedSlots(
+            of: instance, using: connections.maintenanceConnectionString, by: deadline, time: time)
         guard facts.version < request.version else {
             throw JobFailure("this member is already running PostgreSQL \(facts.version)")
         }

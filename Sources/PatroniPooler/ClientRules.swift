@@ -26,7 +26,7 @@ enum ClientRules {
           WHERE datname !~ '[[:cntrl:]]' AND CASE left(name, 1) WHEN '/' THEN datname ~ substr(name, 2)
            ELSE datname = name AND name <> 'replication' END ORDER BY 1) END,
          'users', CASE WHEN 'all' <> ALL (user_name) THEN ARRAY(SELECT DISTINCT rolname FROM pg_authid AS role, unnest(user_name) AS name
-          WHERE rolcanlogin AND rolname !~ '[[:cntrl:]]' AND CASE left(name, 1) WHEN '/' THEN rolname ~ substr(name, 2)
+          WHERE rolcanlogin AND NOT rolsuper AND rolname !~ '[[:cntrl:]]' AND CASE left(name, 1) WHEN '/' THEN rolname ~ substr(name, 2)
            WHEN '+' THEN pg_has_role(role.oid, to_regrole(quote_ident(substr(name, 2))), 'member')
            ELSE rolname = name END ORDER BY 1) END) ORDER BY ordinality)
         FROM pg_hba_file_rules() WITH ORDINALITY

@@ -8,6 +8,7 @@ import SystemPackage
 import TestSupport
 import Testing
 
+@testable import PatroniPooler
 @testable import PatroniPostgres
 
 @Suite(.fewAtATime) struct SafeDefaultsTests {
@@ -23,6 +24,28 @@ import Testing
             let types = try await member.value(
                 "SELECT string_agg(type, ',') FROM pg_hba_file_rules WHERE auth_method = 'trust'")
             #expect(Set((types ?? "").split(separator: ",").map(String.init)) == trusted)
+        }
+    }
+
+    @Test func `the rules for PgBouncer expand groups, and reject what it cannot check`() async throws {
+        let member = try TestMember("rules") {
+            $0.hbaLines = [
+                "host all +staff 10.0.0.7/24 reject", "host sameuser,postgres,replication app 10.1.0.0 255.255.0.0 md5",
+                "host all +none all trust", "host all all 10.2.0.0/16 ident", "host all all 127.0.0.1/32 trust",
+            ]
+        }
+        try await withMembers(member) {
+            try await member.bootstrap()
+            try await member.value("CREATE ROLE staff; CREATE ROLE app LOGIN IN ROLE staff")
+            let rules = try JSON.parse(try #require(await member.value(ClientRules.query))).array ?? []
+            #expect(
+                ClientRules.text(of: rules, interfaces: []) == """
+                    host all "app" 10.0.0.0/24 reject
+                    host "postgres",sameuser "app" 10.1.0.0/16 scram-sha-256
+                    host all all 10.2.0.0/16 reject
+                    host all all 127.0.0.1/32 scram-sha-256
+
+                    """)
         }
     }
 
