@@ -186,7 +186,7 @@ extension IntegrationTests {
                     name=$(basename \(new.dataDirectory)/pg_wal/*.partial) && test -e \(new.dataDirectory)/pg_wal/$name &&
                     touch $(echo repository/archive/*/*/0000000100000000)/$name-\(String(repeating: "0", count: 40)).zst
                     """)
-                let setup = "backup setup --force --take-over --repo \(repository) --stanza batman"
+                let setup = "backup setup --force --take-over --repo \(repository) --stanza batman --keep-days 14"
                 let takeover = try await new.control(setup, seconds: 180)
                 #expect(takeover.succeeded, "\(takeover)")
                 try await Shell.check("cd \(repository)/archive/*/*-1 && test -e 00000003.history")
@@ -207,7 +207,7 @@ extension IntegrationTests {
                     return try await !Shell.run("test -e \(new.dataDirectory)/pg_wal/\(segments[0])").succeeded
                 }
                 try await Shell.check("chmod 750 \(repository)")
-                let setup = "backup setup --force --take-over --repo \(repository) --stanza batman"
+                let setup = "backup setup --force --take-over --repo \(repository) --stanza batman --keep-days 14"
                 let takeover = try await new.control(setup, seconds: 180)
                 #expect(takeover.succeeded && !takeover.output.contains("Gap"), "\(takeover)")
                 try await Shell.check("ls \(repository)/archive/*/*/*/\(segments[0])-*")
