@@ -55,8 +55,8 @@ extension FormerPrimaryTests {
         }
     }
 
-    @Test(.enabled(if: installedVersion < 150_000))
-    func `a copy from an exclusive backup is not taken for a crashed primary`() async throws {
+    @Test(.enabled(if: installedVersion < 150_000), arguments: [false, true])
+    func `a copy from an exclusive backup is not taken for a crashed primary`(isFirst: Bool) async throws {
         let (leader, copy) = (try TestMember("leader"), try TestMember("copy"))
         try await withMembers(leader, copy) {
             try await leader.bootstrap()
@@ -67,7 +67,9 @@ extension FormerPrimaryTests {
             _ = try await ProgramRun.runInForeground("/bin/sh", ["-c", line], environment: ["PATH": "/usr/bin:/bin"])
             try await leader.value("SELECT pg_stop_backup()")
             let database = try await copy.database()
+            if isFirst { try await database.server.postmaster.start(.standby(.nobody), timeout: .seconds(2)) }
             _ = await database.server.rewinder.divergence(from: member(leader))
+            try await database.server.postmaster.stop(.fast, by: soon(60))
             try await startAsReplica(database, following: .member(member(leader)))
             try await copy.catchUp(with: leader)
         }

@@ -158,7 +158,7 @@ final class Rewinder {
         let isFormerPrimary = await offPool { FormerPrimaryRecovery.isPending(in: files) }
         if !isFormerPrimary, var position = LocalWALEnd(control) {
             let timeline = position.timeline
-            if control.state == .shutDown, let last = await files.findLastRecord(after: control),
+            if control.state == .shutDown, let last = await findLastRecord(after: control, in: files),
                 last.timeline == timeline
             {
                 position = .formerPrimary(timeline, end: max(last.end, position.lsn))
@@ -172,7 +172,7 @@ final class Rewinder {
         if control.state.wasPrimary, await !tracker.terminateOrphans() || tracker.isRunning {
             throw JobFailure("PostgreSQL has not been shut down cleanly")
         }
-        guard let timeline = control.timeline, let last = await files.findLastRecord(after: control),
+        guard let timeline = control.timeline, let last = await findLastRecord(after: control, in: files),
             last.timeline >= control.newestTimeline ?? timeline
         else { throw JobFailure("could not read the WAL after the last checkpoint") }
         let position: LocalWALEnd =
@@ -181,16 +181,42 @@ final class Rewinder {
         return (position, isStopped: !tracker.isRunning)
     }
 
-    /// The WAL of a restored backup ends before the leader's history leaves its timeline, and crash recovery would make it
-    /// unusable.
+    /// Reads `pg_wal` from the last checkpoint on.
+    private func findLastRecord(after control: ControlData, in files: ServerFiles) async -> LastWALRecord? {
+        guard let checkpoint = control.checkpoint, let timeline = control.timeline else { return nil }
+        return await offPool {
+            UnreplayedWALScanner.findLastRecord(in: files.walDirectory, from: checkpoint, on: timeline)
+        }
+    }
+
+    /// A primary that has crashed during an exclusive backup keeps its `backup_label`. As a replica, it would wait for the end
+    /// of that backup forever, so it needs crash recovery although that makes it diverge. PostgreSQL 15 has no such backups.
+    ///
+    /// A restored backup has the same files. Its WAL ends before the leader's history leaves its timeline, and crash recovery
+    /// would make it unusable.
     private func endInterruptedBackup(_ rewind: Rewind, leader: ServerAddress) async {
-        guard let (control, last) = await formerPrimary.findInterruptedBackup(), control.allowsRewind else { return }
+        let files = rewind.server.files
+        guard let control = try? await instance.controlDataReader.read(by: time.now + .seconds(2)), control.allowsRewind
+        else { return }
+        // A start as a replica renames the label.
+        let hasStarted =
+            control.backupStart != nil && [.inArchiveRecovery, .shutDownInRecovery].contains(control.state)
+        let labelFile = files.dataDirectory.appending(hasStarted ? "backup_label.old" : "backup_label")
+        let label = await offPool { try? FileReading.text(labelFile) }
+        guard label?.contains("BACKUP METHOD: pg_start_backup") == true,
+            hasStarted || [.inProduction, .startingUp].contains(control.state) && !tracker.isRunning,
+            tracker.isRunning ? true : await tracker.terminateOrphans(),
+            let last = await findLastRecord(after: control, in: files)
+        else { return }
         // Crash recovery appends a checkpoint record.
         let afterRecovery = LocalWALEnd.formerPrimary(last.timeline, end: LSN(last.end.rawValue + 1))
         guard
             case .diverged = await rewind.checkDivergence(
                 afterRecovery, isStopped: true, against: leader, by: time.now + .seconds(10))
         else { return }
+        do throws(JobFailure) { if hasStarted { try await controller.stop(.fast, by: nil) } } catch {
+            return log.error("\(error)")
+        }
         await prepareForCrashRecovery()
         if let problem = await rewind.recoverInSingleUserMode() { log.error("\(problem)") }
     }

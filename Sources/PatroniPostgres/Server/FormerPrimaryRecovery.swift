@@ -49,17 +49,10 @@ final class FormerPrimaryRecovery {
     }
 
     /// Call it before every start as a replica, while the server is stopped.
-    func prepareReplicaStart(following upstream: Upstream) async {
+    func prepareReplicaStart() async {
         if isVerified { await removeMarker() }
         verified = nil
-        // After a start as a replica, such a backup could not be told from one that is still being restored.
-        let hasInterruptedBackup = upstream == .nobody ? await findInterruptedBackup() != nil : false
-        guard await hasReplayFailed() || hasInterruptedBackup, let server = try? await base.instance.server() else {
-            return
-        }
-        (hasDiverged, fork) = (nil, nil)
-        let rewind = Rewind(server: server, binaries: base.instance.binaries, logger: base.log, time: base.time)
-        if let problem = await rewind.recoverInSingleUserMode() { base.log.error("\(problem)") }
+        await recoverIfReplayHasFailed()
     }
 
     /// This call blocks.
@@ -93,34 +86,21 @@ final class FormerPrimaryRecovery {
         return await offPool { isPending(in: files) } ? .nobody : upstream
     }
 
-    /// Returns whether an isolated replay has crashed and cannot succeed. The server must be stopped.
+    /// Runs crash recovery if an isolated replay has crashed and cannot succeed. The server must be stopped.
     ///
     /// Without full page writes, the WAL can refer to pages that were truncated later. A standby tolerates that only before
     /// the minimum recovery point, which is outdated until the first checkpoint after a promotion.
-    private func hasReplayFailed() async -> Bool {
+    private func recoverIfReplayHasFailed() async {
         let (instance, files) = (base.instance, ServerFiles(base.instance.settings))
         guard await offPool({ Self.isPending(in: files) }),
             (try? await instance.controlDataReader.read(by: .distantFuture))?.state == .inArchiveRecovery,
             let report = try? await instance.controlDataReader.pgControldataOutput(by: .distantFuture),
-            report.contains(where: { $0 == ("Latest checkpoint's full_page_writes", "off") })
-        else { return false }
-        return await base.tracker.terminateOrphans()
-    }
-
-    /// Returns the control data and the last WAL record of a primary that might have crashed during an exclusive backup.
-    ///
-    /// As a replica, it would wait for the end of that backup forever, so it needs crash recovery although that makes it
-    /// diverge. A restored backup that includes `pg_wal` has the same files. PostgreSQL 15 has no such backups.
-    func findInterruptedBackup() async -> (control: ControlData, last: LastWALRecord)? {
-        let files = ServerFiles(base.instance.settings)
-        let label = await offPool { try? FileReading.text(files.dataDirectory.appending("backup_label")) }
-        guard label?.contains("BACKUP METHOD: pg_start_backup") == true,
-            await offPool({ ![files.standbySignal, files.recoverySignal].contains(where: FileReading.exists) }),
-            let control = try? await base.instance.controlDataReader.read(by: base.time.now + .seconds(2)),
-            [.inProduction, .startingUp].contains(control.state), await base.tracker.terminateOrphans(),
-            !base.tracker.isRunning, let last = await files.findLastRecord(after: control)
-        else { return nil }
-        return (control, last)
+            report.contains(where: { $0 == ("Latest checkpoint's full_page_writes", "off") }),
+            let server = try? await instance.server(), await base.tracker.terminateOrphans()
+        else { return }
+        (hasDiverged, fork) = (nil, nil)
+        let rewind = Rewind(server: server, binaries: instance.binaries, logger: base.log, time: base.time)
+        if let problem = await rewind.recoverInSingleUserMode() { base.log.error("\(problem)") }
     }
 
     func recordComparisonWithLeader(hasDiverged: Bool, at fork: LSN? = nil) {
@@ -312,13 +292,5 @@ final class FormerPrimaryRecovery {
                 time: base.time)
         }
         return await isRecorded()
-    }
-}
-
-extension ServerFiles {
-    /// Reads `pg_wal` from the last checkpoint on.
-    func findLastRecord(after control: ControlData) async -> LastWALRecord? {
-        guard let checkpoint = control.checkpoint, let timeline = control.timeline else { return nil }
-        return await offPool { UnreplayedWALScanner.findLastRecord(in: walDirectory, from: checkpoint, on: timeline) }
     }
 }

@@ -73,7 +73,7 @@ struct PostmasterController {
 
     func start(_ start: StartupRole, timeout: Duration) async throws(JobFailure) {
         shutdown.archiverLimit = nil
-        if case .standby(let upstream) = start { await formerPrimary.prepareReplicaStart(following: upstream) }
+        if case .standby = start { await formerPrimary.prepareReplicaStart() }
         try await launcher.start(as: start, timeout: timeout)
     }
 
