@@ -14,8 +14,8 @@ package struct LostWALRepository: Sendable {
     static let metadataFileName = "lost.json"
     private static let unfinishedSuffix = ".unfinished"
 
-    /// Chooses the storage location: `directory` if given, and otherwise `<data>.lost`. If that default is not writable
-    /// and `wal` is a symbolic link, `<link target>.lost` is used instead.
+    /// Chooses the storage location: `directory` if given, and otherwise `<data>.lost`. If that default is not writable,
+    /// it is `<link target>.lost` if `wal` is a symbolic link, or else a directory in the user's home.
     package init(data: FilePath, wal: FilePath, directory: FilePath?) {
         if let directory {
             candidateRootDirectories = [directory]
@@ -23,6 +23,7 @@ package struct LostWALRepository: Sendable {
             let other = FileReading.linkTarget(wal).flatMap { _ in FileReading.realPath(wal) }
             candidateRootDirectories =
                 [data.appendingSuffix(".lost")] + (other.map { [$0.appendingSuffix(".lost")] } ?? [])
+                + [SystemInfo.homeDirectory.appending("patroni.lost").appending(data.components)]
         }
     }
 
