@@ -141,7 +141,6 @@ import Testing
         var state: Character = "S"
         var wakeUps: UInt64 = 0
         var cpuTime = Duration.zero
-        var isWaitingForLWLock = false
     }
 
     private func sign(_ changes: Change..., failure: StatusFailure = .noResponse) -> SignOfLife? {
@@ -151,7 +150,7 @@ import Testing
             var process = ActivitySample.Process(
                 startTicks: 1, title: "postgres: shop: \(change.activity)", state: change.state,
                 voluntaryContextSwitches: 0,
-                cpuTime: .zero, isWaitingForLWLock: change.isWaitingForLWLock)
+                cpuTime: .zero)
             earlier.processes[pid] = process
             (process.voluntaryContextSwitches, process.cpuTime) = (change.wakeUps, change.cpuTime)
             later.processes[pid] = process
@@ -176,11 +175,16 @@ import Testing
 
     private let reader = Change(activity: "app db [local] idle", wakeUps: 9)
 
-    @Test func `a short command is no sign of life while another backend is stuck on a lightweight lock`() {
-        #expect(sign(reader, Change(activity: "app db [local] SELECT", isWaitingForLWLock: true)) == nil)
-        #expect(
-            sign(reader, Change(activity: "app db [local] SELECT", wakeUps: 1, isWaitingForLWLock: true))
-                == .sessionsWorking)
+    @Test(arguments: [(true, 0, true), (true, 1, false), (false, 0, false)] as [(Bool, UInt64, Bool)])
+    func `a process is stuck if it has not woken from a lightweight lock`(waits: Bool, wakeUps: UInt64, isStuck: Bool) {
+        var process = ActivitySample.Process(
+            startTicks: 1, title: "postgres: shop: app db [local] SELECT", state: "S", voluntaryContextSwitches: 0,
+            cpuTime: .zero, isWaitingForLWLock: waits)
+        let earlier = ActivitySample(sampledAt: Moment(nanoseconds: 0), processes: [1: process], walSegments: [:])
+        process.voluntaryContextSwitches = wakeUps
+        let later = ActivitySample(
+            sampledAt: earlier.sampledAt + .seconds(3), processes: [1: process], walSegments: [:])
+        #expect(later.hasStuckProcess(since: earlier) == isStuck)
     }
 
     @Test(arguments: [true, false]) func `a full server is unresponsive only after an unanswered query`(hangs: Bool)
@@ -205,7 +209,11 @@ import Testing
             var clients: [SQLConnection] = []
             while let client = try? await SQLConnection.open(member.superuser, by: soon()) { clients.append(client) }
             _ = await monitor.observe(leaderTimeline: nil, by: time.now + .seconds(1))
-            #expect(await monitor.observe(leaderTimeline: nil, by: soon()).status.isPrimary == !hangs)
+            #expect(
+                await monitor.observe(leaderTimeline: nil, by: time.now + .seconds(hangs ? 2 : 60)).status.isPrimary
+                    == !hangs)
+            for pid in stopped { kill(pid, SIGCONT) }
+            #expect(await monitor.observe(leaderTimeline: nil, by: soon()).status.isPrimary)
             for client in clients { await client.close() }
         }
     }

@@ -23,7 +23,7 @@ extension PostgresSettings {
         connection["connect_timeout"] = "3"
         // CHECKPOINT and advancing a slot run without a statement timeout (HA-403).
         var options = [statementTimeout ? "statement_timeout=2000" : "statement_timeout=0"]
-        if purpose == .restAPI { options.append("pg_stat_statements.track=none") }
+        if purpose == .restAPI || purpose == .heartbeat { options.append("pg_stat_statements.track=none") }
         connection["options"] = options.map { "-c \($0)" }.joined(separator: " ")
         return connection
     }

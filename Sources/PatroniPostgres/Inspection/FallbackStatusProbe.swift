@@ -18,8 +18,6 @@ struct FallbackStatusProbe: Sendable {
     var version: Int
     /// The last status that the same postmaster reported while it accepted the agent's login.
     var lastStatus: RunningServer?
-    /// Whether the server might be hung, so that only a response shows that it is running.
-    var requiresResponse: Bool
 
     /// Returns the server's status, or nil if it is not accepting connections or is a replica with an unknown LSN.
     func observe(_ refusal: LoginRefusal, by deadline: Moment, time: any TimeSource) async -> RunningServer? {
@@ -34,7 +32,9 @@ struct FallbackStatusProbe: Sendable {
         var identity = await identify(by: min(deadline, time.now + .milliseconds(500)), time)
         // A different system identifier means that the connection reached another server.
         if identity?.systemIdentifier != control.systemIdentifier { identity = nil }
-        if identity == nil, !isPrimary || requiresResponse { return nil }
+        if identity == nil, !isPrimary { return nil }
+        // A new agent has no unanswered query that would show a hang.
+        if identity == nil, lastStatus == nil, refusal.isForLackOfRoom, await hasBlockedProcess() { return nil }
         let processes = await postmaster.children()
         let position =
             identity?.lsn
@@ -54,6 +54,13 @@ struct FallbackStatusProbe: Sendable {
         }
         server.loginRefusal = refusal
         return server
+    }
+
+    private func hasBlockedProcess() async -> Bool {
+        await offPool { [pid = postmaster.pid] in
+            ProcessTable.children(of: pid).compactMap(ActivitySample.Process.init(reading:))
+                .contains { $0.isWaitingForLWLock || $0.state == "T" }
+        }
     }
 
     /// Runs IDENTIFY_SYSTEM over the local replication connection, and then over the address that other members use.

@@ -13,6 +13,8 @@ package actor ServerInspector {
     private let time: any TimeSource
     private var settings: PostgresSettings
     private var connection: SQLConnection?
+    /// The former connection, if its last query has outlasted the caller's deadline.
+    private var overdue: OverdueQuery?
     private let login: BackgroundLogin
     private var standbyTimeline: StandbyTimeline?
     /// The newest timeline on which this replica has been observed since the postmaster started.
@@ -32,9 +34,6 @@ package actor ServerInspector {
     private(set) var statusFailure = StatusFailure.noResponse
     /// Whether the most recent status query failed because its login has not completed.
     private(set) var hasLoginTimedOut = false
-    /// The postmaster that has left a status query unanswered, and has had no room for a connection since. Clients that
-    /// reconnect to a hung server take all its connections, so such a refusal is no response.
-    private(set) var unansweredPID: Int32?
     /// `recovery_min_apply_delay` as of the most recent status, or nil if replay is not delayed.
     private(set) var applyDelay: String?
 
@@ -78,13 +77,15 @@ package actor ServerInspector {
     /// Applies new settings to future connections. The current connection is closed if its connection string has
     /// changed.
     package func update(_ settings: PostgresSettings) {
-        if settings.localConnection(purpose) != self.settings.localConnection(purpose) { connection = nil }
+        if settings.localConnection(purpose) != self.settings.localConnection(purpose) {
+            (connection, overdue) = (nil, nil)
+        }
         self.settings = settings
     }
 
     /// Closes the connection. Call this before stopping the server, because a smart shutdown waits for all connections.
     func close() async {
-        connection = nil
+        (connection, overdue) = (nil, nil)
         await login.cancel()
     }
 
@@ -98,7 +99,6 @@ package actor ServerInspector {
     ) async -> ServerStatus {
         guard let postmaster, !postmaster.hasExited else { return .stopped }
         (loginRefusal, statusFailure, hasLoginTimedOut, hasUnflushedCommits) = (nil, .noResponse, false, false)
-        let wasUnanswered = exchange(&unansweredPID, with: nil) == postmaster.pid
         // If there is no connection yet, postmaster.pid is checked first. A connection attempt to a starting server
         // would provide no more information.
         if connection == nil, await postmaster.status(by: deadline) == .starting { return .starting }
@@ -115,8 +115,6 @@ package actor ServerInspector {
             loginRefusal = LoginRefusal(error)
             statusFailure = StatusFailure(error)
             if case .cannotConnect(.timedOut, _) = error { hasLoginTimedOut = true }
-            let isUnanswered = if case .timedOut = error { true } else { hasLoginTimedOut }
-            if isUnanswered || wasUnanswered && loginRefusal?.isForLackOfRoom == true { unansweredPID = postmaster.pid }
             switch error {
             case .cannotConnect(.noServerListening, _), .cannotConnect(.startingOrStopping, _): return .starting
             case .cannotConnect, .server, .timedOut, .connectionLost, .cancelled:
@@ -192,7 +190,7 @@ package actor ServerInspector {
     package func query(
         _ sql: String, _ parameters: [String?] = [], by deadline: Moment
     ) async throws(SQLError) -> [SQLRow] {
-        try await withConnection(by: deadline) { connection throws(SQLError) in
+        try await withConnection(by: deadline) { connection, deadline throws(SQLError) in
             try await connection.query(sql, parameters, by: deadline)
         }
     }
@@ -201,30 +199,62 @@ package actor ServerInspector {
     func query(
         _ statement: PreparedStatement, _ parameters: [String?] = [], by deadline: Moment
     ) async throws(SQLError) -> [SQLRow] {
-        try await withConnection(by: deadline) { connection throws(SQLError) in
+        try await withConnection(by: deadline) { connection, deadline throws(SQLError) in
             try await connection.query(statement, parameters, by: deadline)
         }
     }
 
+    private typealias Body<Value> = @Sendable (SQLConnection, _ deadline: Moment) async throws(SQLError) -> Value
+
     /// Runs `body` on the persistent connection. It runs again on a new connection if that one has been closed.
-    private func withConnection<Value: Sendable>(
-        by deadline: Moment, _ body: @Sendable (SQLConnection) async throws(SQLError) -> Value
-    ) async throws(SQLError) -> Value {
+    private func withConnection<Value: Sendable>(by deadline: Moment, _ body: @escaping Body<Value>)
+        async throws(SQLError) -> Value
+    {
+        if let answered = overdue, answered.end.resolvedValue != nil {
+            (connection, overdue) = (answered.connection, nil)
+            await login.cancel()
+        }
         // A connection from before a server restart throws `alreadyClosed` and is replaced.
         if let connection {
-            do throws(SQLError) { return try await body(connection) } catch {
+            do throws(SQLError) { return try await run(body, on: connection, by: deadline) } catch {
                 if error != .alreadyClosed { throw error }
             }
         }
-        let opened = try await login.connect(
-            settings.localConnection(purpose, statementTimeout: hasStatementTimeout), by: deadline)
-        connection = opened
-        return try await body(opened)
+        let opened: SQLConnection
+        do throws(SQLError) {
+            opened = try await login.connect(
+                settings.localConnection(purpose, statementTimeout: hasStatementTimeout), by: deadline)
+        } catch {
+            // Clients that reconnect to a hung server take all its connections, so that refusal is no response.
+            guard let waiting = overdue, LoginRefusal(error)?.isForLackOfRoom == true else { throw error }
+            guard await waiting.end.value(by: deadline, time: time) != nil else { throw OverdueQuery.timeout }
+            opened = waiting.connection
+        }
+        (connection, overdue) = (opened, nil)
+        return try await run(body, on: opened, by: deadline)
+    }
+
+    /// The HA loop's query continues after the deadline, because its connection might be the last one that the agent gets.
+    private func run<Value: Sendable>(_ body: @escaping Body<Value>, on connection: SQLConnection, by deadline: Moment)
+        async throws(SQLError) -> Value
+    {
+        guard purpose == .heartbeat else { return try await body(connection, deadline) }
+        let (result, end) = (PendingValue<Result<Value, SQLError>>(), PendingValue<Void>())
+        let task = Task {
+            let outcome = await Result.of { () async throws(SQLError) in try await body(connection, .distantFuture) }
+            end.resolve(())
+            result.resolve(outcome)
+        }
+        if let result = await result.value(by: deadline, time: time) { return try result.get() }
+        if self.connection === connection {
+            (self.connection, overdue) = (nil, OverdueQuery(on: connection, task: task, end: end))
+        }
+        throw OverdueQuery.timeout
     }
 
     /// Returns the persistent connection, and opens it first if necessary.
     func openConnection(by deadline: Moment) async throws(SQLError) -> SQLConnection {
-        try await withConnection(by: deadline) { connection throws(SQLError) in
+        try await withConnection(by: deadline) { connection, _ throws(SQLError) in
             guard await connection.isOpen else { throw .alreadyClosed }
             return connection
         }
@@ -275,4 +305,19 @@ package actor ServerInspector {
         if let newest, let start { newestTimeline = (newest, start) }
         return newest
     }
+}
+
+/// A query that nobody waits for any more. Releasing it cancels the query.
+private final class OverdueQuery: Sendable {
+    static let timeout = SQLError.timedOut("the status query")
+
+    let connection: SQLConnection
+    let end: PendingValue<Void>
+    private let task: Task<Void, Never>
+
+    init(on connection: SQLConnection, task: Task<Void, Never>, end: PendingValue<Void>) {
+        (self.connection, self.task, self.end) = (connection, task, end)
+    }
+
+    deinit { task.cancel() }
 }

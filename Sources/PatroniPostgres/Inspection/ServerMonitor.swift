@@ -190,8 +190,7 @@ final class ServerMonitor {
         let fallback = FallbackStatusProbe(
             settings: connections.settings, reader: instance.controlDataReader, postmaster: postmaster,
             version: instance.version ?? 130_000,
-            lastStatus: lastSuccessfulStatus?.pid == postmaster.pid ? lastSuccessfulStatus?.server : nil,
-            requiresResponse: await connections.statusInspector.unansweredPID != nil
+            lastStatus: lastSuccessfulStatus?.pid == postmaster.pid ? lastSuccessfulStatus?.server : nil
         )
         if let server = await fallback.observe(refusal, by: deadline, time: time) {
             await configuration.rewriteAuthenticationFilesOnce()

@@ -50,14 +50,9 @@ extension ActivitySample {
         if failure == .lockTimeout || pairs.contains(where: \.new.isLoginWaitingForLock) {
             return .agentSessionWaitingForLock
         }
-        if pairs.contains(where: { $0.new.isExecuting(since: $0.old, interval: sampledAt - earlier.sampledAt) }) {
+        if pairs.contains(where: { $0.new.hasWorked(since: $0.old, interval: sampledAt - earlier.sampledAt) }) {
             return .sessionsWorking
         }
-        // A pool's empty query needs no lock, and so succeeds while all other commands are stuck.
-        let isStuck = pairs.contains {
-            $0.new.isWaitingForLWLock && $0.new.voluntaryContextSwitches == $0.old.voluntaryContextSwitches
-        }
-        if !isStuck, pairs.contains(where: { $0.new.hasCompletedCommand(since: $0.old) }) { return .sessionsWorking }
         return pairs.contains(where: \.new.isAuthenticating) ? .loginInProgress : nil
     }
 
@@ -69,6 +64,13 @@ extension ActivitySample {
         let written = after.writtenSectors - min(before.writtenSectors, after.writtenSectors)
         let reads = after.reads - min(before.reads, after.reads)
         return .microseconds(written * 512) >= interval || .milliseconds(reads * 100) >= interval
+    }
+
+    /// Whether a process has been waiting for the same lightweight lock since `earlier`.
+    func hasStuckProcess(since earlier: ActivitySample) -> Bool {
+        runningProcesses(alsoIn: earlier).contains {
+            $0.new.isWaitingForLWLock && $0.new.voluntaryContextSwitches == $0.old.voluntaryContextSwitches
+        }
     }
 
     private func isBlockedOnStorage(since earlier: ActivitySample) -> Bool {
@@ -114,18 +116,15 @@ extension ActivitySample.Process {
         title.hasSuffix(" startup waiting") || title.hasSuffix(" authentication waiting")
     }
 
-    private var isClientBackend: Bool { ServerProcess(pid: 0, title: title).isClientBackend }
-
-    fileprivate func isExecuting(since old: Self, interval: Duration) -> Bool {
+    /// Returns whether a client session has completed a command or is executing one. Wake-ups alone prove nothing,
+    /// because signals and retry loops also wake a stuck backend.
+    fileprivate func hasWorked(since old: Self, interval: Duration) -> Bool {
+        guard ServerProcess(pid: 0, title: title).isClientBackend else { return false }
         // Sessions that share a small CPU quota are runnable, but each gets almost no CPU time.
-        isClientBackend
-            && (state == "R" && old.state == "R" || cpuTime - old.cpuTime >= max(.milliseconds(30), interval / 20))
-    }
-
-    /// Wake-ups alone prove nothing, because signals and retry loops also wake a stuck backend.
-    fileprivate func hasCompletedCommand(since old: Self) -> Bool {
+        if state == "R" && old.state == "R" { return true }
+        if cpuTime - old.cpuTime >= max(.milliseconds(30), interval / 20) { return true }
         // With update_process_title off, the title ends with the client's address: `[local]` or `10.0.0.7(4711)`.
-        isClientBackend && voluntaryContextSwitches > old.voluntaryContextSwitches
+        return voluntaryContextSwitches > old.voluntaryContextSwitches
             && [" idle", " idle in transaction", "]", ")"].contains(where: title.hasSuffix)
     }
 }

@@ -14,6 +14,8 @@ actor LivenessMonitor {
         var began: Moment
         var failure: StatusFailure
         var sample: ActivitySample?
+        /// The oldest sample since which a process has been stuck, or else the latest one.
+        var stuckSince: ActivitySample?
         /// Whether ``sample`` has been compared with an earlier one.
         var hasComparedSamples = false
         var lastSignOfLife: (sign: SignOfLife, at: Moment)?
@@ -34,6 +36,9 @@ actor LivenessMonitor {
     /// How long after the first failed status query a login in progress still counts as evidence of activity. The limit
     /// covers DNS and LDAP timeouts. If logins take longer and no session is working, the server is effectively down.
     private static let slowLoginLimit: Duration = .seconds(15)
+    /// How long a process can wait for one lightweight lock before working sessions no longer count as activity. A running
+    /// report or a pool's empty query needs no such lock, and so continues while every other command hangs.
+    private static let stuckProcessLimit: Duration = .seconds(10)
     /// How long evidence of server activity stays valid. The value is shorter than any timeout for killing an
     /// unresponsive primary.
     private static let evidenceLifetime: Duration = .seconds(4)
@@ -134,8 +139,11 @@ actor LivenessMonitor {
         outage?.sample = sample
         outage?.hasComparedSamples = current.sample != nil
         if current.sample.map(sample.isVolumeSaturated) == true { outage?.saturatedAt = sample.sampledAt }
+        let stuckSince = current.stuckSince.flatMap { sample.hasStuckProcess(since: $0) ? $0 : nil } ?? sample
+        outage?.stuckSince = stuckSince
         guard let earlier = current.sample, let sign = sample.signOfLife(since: earlier, failure: current.failure),
-            sign != .loginInProgress || sample.sampledAt - current.began < Self.slowLoginLimit
+            sign != .loginInProgress || sample.sampledAt - current.began < Self.slowLoginLimit,
+            sign != .sessionsWorking || sample.sampledAt - stuckSince.sampledAt < Self.stuckProcessLimit
         else { return }
         outage?.lastSignOfLife = (sign, sample.sampledAt)
     }
