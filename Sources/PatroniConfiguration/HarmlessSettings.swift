@@ -81,7 +81,9 @@ package enum HarmlessSettings {
         if path.count > 2, path[0] == "postgresql", parameterSections.contains(path[1]) {
             return isHarmless(text, forParameter: path[2...].joined(separator: ".").lowercased())
         }
-        if sections.contains(path.first ?? "") { return true }
+        if let first = path.first, sections.contains(first) || Schema.legacyDynamicNames.values.contains(first) {
+            return true
+        }
         let path = path.starts(with: ["bootstrap", "initdb"]) ? Array(path[...1]) : path
         let key = path.joined(separator: ".")
         guard let name = path.last, let setting = Schema.dynamicSettingsByPath[key] ?? Schema.localSettingsByPath[key]

@@ -19,7 +19,7 @@ extension IPNetwork {
 enum ClientRules {
     /// Returns the rules as JSON, with groups and regular expressions expanded. A list of names is null for `all`.
     static let query = """
-        SELECT json_agg(json_build_object('error', error, 'type', type, 'address', address, 'netmask', netmask,
+        SELECT json_agg(json_build_object('type', type, 'address', address, 'netmask', netmask,
          'admits', auth_method IN ('trust', 'password', 'md5', 'scram-sha-256') AND options IS NULL,
          'sameuser', 'sameuser' = ANY (database), 'samerole', database && '{samerole,samegroup}',
          'databases', CASE WHEN 'all' <> ALL (database) THEN ARRAY(SELECT DISTINCT datname FROM pg_database, unnest(database) AS name
@@ -32,13 +32,23 @@ enum ClientRules {
         FROM pg_hba_file_rules() WITH ORDINALITY
         """
 
-    /// Returns nil if pg_hba.conf has an error, because PostgreSQL then keeps its previous rules.
-    static func text(of rules: [JSON], interfaces: [InterfaceAddress]) -> String? {
-        if rules.contains(where: { $0["error"]?.string != nil }) { return nil }
-        return rules.flatMap { lines(of: $0, interfaces) }.joined()
+    /// The host names whose addresses ``text(of:interfaces:addressesByHostName:)`` needs.
+    static func hostNames(in rules: [JSON]) -> [String] {
+        rules.filter { $0["netmask"]?.string == nil }.compactMap { $0["address"]?.string }
+            .filter { !["all", "samehost", "samenet"].contains($0) && !$0.hasPrefix(".") }.unique
     }
 
-    private static func lines(of rule: JSON, _ interfaces: [InterfaceAddress]) -> [String] {
+    /// Returns nil if a line is invalid, because PostgreSQL then keeps its previous rules.
+    static func text(of rules: [JSON], interfaces: [InterfaceAddress], addressesByHostName: [String: [IPAddress]] = [:])
+        -> String?
+    {
+        if rules.contains(where: { $0["type"]?.string == nil }) { return nil }
+        var named = addressesByHostName.mapValues { $0.map { IPNetwork($0) } }
+        (named["samehost"], named["samenet"]) = (interfaces.map { IPNetwork($0.address) }, interfaces.map(\.subnet))
+        return rules.flatMap { lines(of: $0, named) }.joined()
+    }
+
+    private static func lines(of rule: JSON, _ networksByName: [String: [IPNetwork]]) -> [String] {
         func names(_ key: String) -> [String] {
             rule[key]?.array?.compactMap { $0.string?.doubleQuoted } ?? ["all"]
         }
@@ -52,25 +62,19 @@ enum ClientRules {
             type == "hostnogssenc" ? "host" : type, databases.joined(separator: ","),
             names("users").joined(separator: ","),
         ].joined(separator: " ")
-        let addresses = type == "local" ? [""] : networks(of: rule, interfaces) ?? (admits ? [] : everyNetwork)
+        let addresses = type == "local" ? [""] : networks(of: rule, networksByName) ?? (admits ? [] : everyNetwork)
         return addresses.map { "\(start) \($0) \(admits ? "scram-sha-256" : "reject")\n" }
     }
 
     private static let everyNetwork = ["0.0.0.0/0", "::/0"]
 
-    /// Returns nil for a host name.
-    private static func networks(of rule: JSON, _ interfaces: [InterfaceAddress]) -> [String]? {
+    /// Returns nil for the suffix of a host name, which only a reverse lookup of the client could match.
+    private static func networks(of rule: JSON, _ networksByName: [String: [IPNetwork]]) -> [String]? {
+        let address = rule["address"]?.string ?? ""
+        if address == "all" { return everyNetwork }
+        let networks =
+            rule["netmask"]?.string.map { IPNetwork("\(address)/\($0)").map { [$0] } } ?? networksByName[address]
         // PgBouncer ignores a rule whose address has host bits.
-        func text(_ network: IPNetwork) -> String { "\(network.firstAddress)/\(network.prefixLength)" }
-        switch rule["address"]?.string ?? "" {
-        case "all": return everyNetwork
-        case "samehost": return interfaces.map { text(IPNetwork($0.address)) }.unique
-        case "samenet": return interfaces.map { text($0.subnet) }.unique
-        case let other:
-            guard let address = IPAddress(other), let mask = rule["netmask"]?.string.flatMap({ IPAddress($0) }) else {
-                return nil
-            }
-            return [text(IPNetwork(address, prefixLength: mask.bytes.reduce(0) { $0 + $1.nonzeroBitCount }))]
-        }
+        return networks?.map { "\($0.firstAddress)/\($0.prefixLength)" }.unique
     }
 }

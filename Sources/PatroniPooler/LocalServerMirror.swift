@@ -31,6 +31,8 @@ actor LocalServerMirror {
     private let time: any TimeSource
     private var connection: SQLConnection?
     private var secrets: [String: String] = [:]
+    private var addressesByHostName: [String: [IPAddress]] = [:]
+    private var hostsExpireAt = Moment(nanoseconds: 0)
     /// Nil until the server has been queried. The inner value is nil for a server without TLS.
     private var serverFiles: ServerTLSFiles??
     private var loadedCertificate: String?
@@ -56,13 +58,28 @@ actor LocalServerMirror {
         let previous = await offPool { [files] in (try? FileReading.text(files.roles)) ?? "" }
         var hasChanged = try await update(files.roles, UserList.text(secrets: current, previous: previous))
         if let rules = (try? JSON.parse(row["rules"] ?? ""))?.array,
-            let text = ClientRules.text(of: rules, interfaces: InterfaceAddress.all),
+            let text = ClientRules.text(
+                of: rules, interfaces: InterfaceAddress.all, addressesByHostName: await resolveHosts(in: rules)),
             try await update(files.clientRules, text)
         {
             hasChanged = true
         }
         defer { secrets = current }
         return hasChanged ? Set(secrets.filter { current[$0.key] != $0.value }.keys) : nil
+    }
+
+    /// A name that cannot be resolved matches no client, as in PostgreSQL.
+    private func resolveHosts(in rules: [JSON]) async -> [String: [IPAddress]] {
+        let names = ClientRules.hostNames(in: rules)
+        if time.now >= hostsExpireAt || Set(names) != Set(addressesByHostName.keys) {
+            addressesByHostName = [:]
+            for name in names {
+                let found = await HostResolver.addresses(of: name, by: time.now + .seconds(2), time: time)
+                addressesByHostName[name] = found.sorted().compactMap { IPAddress($0) }
+            }
+            hostsExpireAt = time.now + .seconds(10)
+        }
+        return addressesByHostName
     }
 
     /// Returns whether PgBouncer must be reloaded. It also follows a rotation while the local server is down. Unusable

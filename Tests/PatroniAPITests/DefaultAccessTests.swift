@@ -5,6 +5,7 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniHTTP
 import PatroniPlatform
+import PatroniPorts
 import PatroniSupport
 import TestSupport
 import Testing
@@ -36,12 +37,17 @@ import Testing
     @Test func `only an authorized client reads a secret, and nobody can write its mask back`() async throws {
         try await withAPI(.primary(), { $0.credentials = Credentials(username: "u", password: "p") }) { rig in
             let cluster = threeMembers([
-                "ttl": 30, "postgresql": ["parameters": ["app.key": "4711", "work_mem": "8MB"]],
+                "ttl": 30, "tool": ["key": "4711"],
+                "postgresql": ["parameters": ["app.key": "4711", "work_mem": "8MB"]],
             ])
             rig.backend.change { $0.cluster = .success(cluster) }
+            var snapshot = rig.status.current
+            snapshot.cluster = cluster
+            rig.status.publish(snapshot)
             let login = [(name: "Authorization", value: "Basic dTpw")]
             let open = try await rig.ask(.get, "/config").body
             #expect(!open.contains("4711") && open.contains("8MB") && open.contains("app.key"))
+            #expect(try await !rig.ask(.get, "/why").body.contains("4711"))
             #expect(try await rig.send(.get, "/config", headers: login).text.contains("4711"))
             #expect(try await rig.send(.put, "/config", open, headers: login).status == 400)
         }

@@ -31,18 +31,22 @@ import Testing
                 "host all \"a\"\"b\",\"all\" 10.1.0.5/32 scram-sha-256\n"
             ),
             (["address": "samenet", "admits": false], "host all all 10.1.0.0/24 reject\n"),
-            (["address": "app.example.com"], ""), (["address": "all", "databases": []], ""),
+            (["address": "app"], "host all all 10.1.0.5/32 scram-sha-256\n"), (["address": ".example.com"], ""),
+            (["address": "all", "databases": []], ""),
             (
-                ["address": "app.example.com", "admits": false],
+                ["address": ".example.com", "admits": false],
                 "host all all 0.0.0.0/0 reject\nhost all all ::/0 reject\n"
             ),
-            (["error": "invalid method"], nil),
+            (["type": .null], nil),
         ] as [(JSONObject, String?)])
     func `a rule admits no client that PostgreSQL rejects`(fields: JSONObject, expected: String?) throws {
         let rule = JSONObject([("type", "host"), ("admits", true)]).patched(with: fields)
         let interface = InterfaceAddress(
             interface: "eth0", address: try #require(IPAddress("10.1.0.5")), prefixLength: 24)
-        #expect(ClientRules.text(of: [.object(rule)], interfaces: [interface]) == expected)
+        #expect(
+            ClientRules.text(
+                of: [.object(rule)], interfaces: [interface], addressesByHostName: ["app": [interface.address]])
+                == expected)
     }
 
     @Test func `a revoked role keeps a line with another secret, until it returns`() {

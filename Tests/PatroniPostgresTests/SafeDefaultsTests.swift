@@ -12,7 +12,11 @@ import Testing
 @testable import PatroniPostgres
 
 @Suite(.fewAtATime) struct SafeDefaultsTests {
-    @Test(arguments: [([], []), (["local all all trust"], ["local"])] as [([String], Set<String>)])
+    @Test(
+        arguments: [
+            ([], []), (["local all all trust"], ["local"]), (["host replication all 10.0.0.0/8 trust"], ["10.0.0.0"]),
+            (["host all all 0.0.0.0/0 trust"], ["0.0.0.0", "127.0.0.1"]),
+        ] as [([String], Set<String>)])
     func `a new cluster trusts only the connections that the file asks for`(lines: [String], trusted: Set<String>)
         async throws
     {
@@ -22,7 +26,7 @@ import Testing
             (settings.initdbOptions, settings.hbaLines) = ([CommandLineToolOption("no-sync")], lines)
             try await member.bootstrap(settings)
             let types = try await member.value(
-                "SELECT string_agg(type, ',') FROM pg_hba_file_rules WHERE auth_method = 'trust'")
+                "SELECT string_agg(coalesce(address, type), ',') FROM pg_hba_file_rules WHERE auth_method = 'trust'")
             #expect(Set((types ?? "").split(separator: ",").map(String.init)) == trusted)
         }
     }
@@ -31,7 +35,8 @@ import Testing
         let member = try TestMember("rules") {
             $0.hbaLines = [
                 "host all +staff 10.0.0.7/24 reject", "host sameuser,postgres,replication app 10.1.0.0 255.255.0.0 md5",
-                "host all +none all trust", "host all all 10.2.0.0/16 ident", "host all all 127.0.0.1/32 trust",
+                "host all +none all trust", "hostssl none all all md5", "host all all 10.2.0.0/16 ident",
+                "host all all 127.0.0.1/32 trust",
             ]
         }
         try await withMembers(member) {

@@ -62,7 +62,7 @@ struct AccessControl: Sendable {
                 403,
                 """
                 Access is denied: without authentication, only this host and the members can make this request. HINT: Set \
-                "restapi.authentication", or add \(request.clientAddress) to "restapi.allowlist".
+                "restapi.authentication", or list \(request.clientAddress) and the members' addresses in "restapi.allowlist".
                 """)
         }
         let checksMembers = allowlistIncludesMembers && countsMembers

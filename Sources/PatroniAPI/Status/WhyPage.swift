@@ -2,6 +2,7 @@
 
 import PatroniAssessment
 import PatroniClusterModel
+import PatroniConfiguration
 import PatroniDiagnostics
 import PatroniHA
 import PatroniPlatform
@@ -68,7 +69,7 @@ struct WhyPage: Sendable {
     /// the members while the DCS is unreachable.
     private var lastKnownCluster: JSONObject? {
         guard let cluster = snapshot.cluster ?? snapshot.lastClusterWithLeader else { return nil }
-        var settings = cluster.configuration?.values ?? JSONObject()
+        var settings = HarmlessSettings.masking(cluster.configuration?.values ?? [:])
         // Keep only the settings that are needed to assess the cluster.
         for name in ["postgresql", "slots", "ignore_slots"] { settings[name] = nil }
         let members = cluster.members.compactMap { member in member.apiURL.map { (member.name.text, JSON.string($0)) } }

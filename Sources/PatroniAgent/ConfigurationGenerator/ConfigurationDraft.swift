@@ -44,7 +44,10 @@ struct ConfigurationDraft {
                 "dcs": [
                     "ttl": 30, "loop_wait": 10, "retry_timeout": 10, "maximum_lag_on_failover": 1_048_576,
                     "synchronous_mode": "quorum",
-                    "postgresql": ["use_pg_rewind": true, "use_slots": true, "parameters": .object(parameters)],
+                    "postgresql": [
+                        "use_pg_rewind": true, "use_slots": true, "max_slot_wal_keep_percent": 25,
+                        "parameters": .object(parameters),
+                    ],
                 ],
                 "initdb": [["encoding": "UTF8"], "data-checksums"],
             ],

@@ -73,6 +73,7 @@ extension Preflight {
         case .sameHost, .unknown: break
         }
         findings += await virtualIPFindings(found)
+        findings += [await memberVerificationFinding(in: found)].compactMap(\.self)
         return (findings + (await configuredCommandFindings(found)), manifest)
     }
 

@@ -78,21 +78,33 @@ extension Preflight {
         } + [named].compactMap(\.self)
     }
 
-    /// Warns if the agents cannot authenticate each other, or would reject this member's certificate.
-    func memberVerificationFinding() async -> PreflightFinding? {
+    /// Reports if this agent would not verify the members' certificates, or would reject one.
+    func memberVerificationFinding(in cluster: Cluster?) async -> PreflightFinding? {
         guard localConfiguration.restAPI.tls != nil else { return nil }
-        guard localConfiguration.apiClient.tls.verifiesServer else {
+        var tls = localConfiguration.apiClient.tls
+        guard tls.verifiesServer else {
             return PreflightFinding(
                 "TLS verification", .warning, "the certificates of the other members are not verified",
                 remedy: "Set \"ctl.cacert\", and do not set \"ctl.insecure\".")
         }
-        let probe = LocalAgentProbe(localConfiguration)
-        guard await probe.fetch("patroni", verifyingIssuer: true, timeout: dcsTimeout) == nil,
-            await probe.fetch("patroni", timeout: dcsTimeout) != nil
-        else { return nil }
+        let verified = await membersThatRespond(in: cluster, tls)
+        tls.verifiesServer = false
+        let rejected = await membersThatRespond(in: cluster, tls).subtracting(verified).sorted()
+        guard !rejected.isEmpty else { return nil }
         return PreflightFinding(
-            "TLS verification", .failure, "members with these settings reject this member's certificate",
-            remedy: "Set \"ctl.cacert\" to the CA that has signed \"restapi.certfile\" on every member.")
+            "TLS verification", .failure,
+            "the agent would reject the certificate of \(rejected.joinedAsList("and")), which prevents failovers",
+            remedy: "Set \"ctl.cacert\" to the CAs that have signed \"restapi.certfile\" on all members.")
+    }
+
+    private func membersThatRespond(in cluster: Cluster?, _ tls: ClientTLSSettings) async -> Set<String> {
+        guard let transport = try? HTTPTransport(tls: tls) else { return [] }
+        let deadline = time.now + dcsTimeout
+        let responses = await (cluster?.members ?? []).queryAll { member in
+            await (try? transport.send(HTTPRequest(.get, member.apiURL ?? ""), by: deadline)) != nil
+        }
+        await transport.shutdown()
+        return Set(responses.filter(\.value).map(\.key.text))
     }
 
     /// Warns if other users read a log that the agent will make private. This property performs blocking disk I/O.

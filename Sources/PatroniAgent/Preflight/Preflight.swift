@@ -49,7 +49,6 @@ struct Preflight: Sendable {
         let restPort = await restPortFinding()
         findings.append(restPort)
         findings += await offPool { certificateFindings }
-        findings += [await memberVerificationFinding()].compactMap { $0 }
         findings += await offPool { [logModeFinding, poolerFinding].compactMap { $0 } }
         findings.append(await offPool { fencerAndWatchdogFinding(search) })
         let (ofDCS, manifest) = await dcs

@@ -42,13 +42,13 @@ struct LocalAgentProbe {
     }
 
     /// Returns the JSON response to `GET /path`, or nil if there is none.
-    func fetch(_ path: String, verifyingIssuer: Bool = false, timeout: Duration) async -> JSON? {
+    func fetch(_ path: String, timeout: Duration) async -> JSON? {
         let host = ["", "*", "0.0.0.0", "::"].contains(listen.host) ? "127.0.0.1" : listen.host
         let url = "\(isTLS ? "https" : "http")://\(Endpoint(host: host, port: listen.port))/\(path)"
         // Skip verification of the server certificate, which might be issued for another address. The member is
         // identified by the cluster and member name in the response instead.
         var tls = clientTLS
-        tls.verifiesServer = verifyingIssuer
+        tls.verifiesServer = false
         guard let transport = try? HTTPTransport(tls: tls) else { return nil }
         let response = try? await transport.send(HTTPRequest(.get, url), by: SystemClock().now + timeout)
         await transport.shutdown()

@@ -109,7 +109,10 @@ struct Bootstrap: Sendable {
         let parameters = ServerParameters.desired(server)
         do throws(FileError) {
             if !plan.isCustom { try await configuration.restoreFromBackups(parameters) }
-            try await configuration.appendHBARules(settings.hbaLines, parameters)
+            // The rules that the agent has chosen for this host must not hide configured ones that need no password.
+            let isChosen = !plan.isCustom && !settings.initdbOptions.contains { $0.name.hasPrefix("auth") }
+            let first = isChosen ? settings.hbaLines.flatMap(HostBasedAuthentication.localTrustRules) : []
+            try await configuration.appendHBARules(settings.hbaLines, first: first, parameters)
             try await configuration.saveBackupCopies(parameters)
         } catch { throw .file(error) }
         return isRecovered
@@ -143,20 +146,14 @@ struct Bootstrap: Sendable {
         try outcome.get()
     }
 
-    /// The options that replace initdb's `trust` rules. Those rules precede `bootstrap.pg_hba`, so they stay if that list
-    /// trusts the same type of connection.
+    /// The options that replace initdb's `trust` rules.
     private var authenticationArguments: [String] {
         let member = server.settings
         let encryption = member.parameters["password_encryption"]?.string ?? (server.version < 140_000 ? "md5" : "")
         let password = ["md5", "on"].contains(encryption) ? "md5" : "scram-sha-256"
         let admitsAgentAsPeer =
             [SystemUser.current?.name, ""].contains(member.superuser.username) && !member.usesUnixSocketForReplication
-        return [("local", admitsAgentAsPeer ? "peer" : password), ("host", password)].map { type, method in
-            let isTrusted = settings.hbaLines.contains { line in
-                line.trimmed.hasPrefix(type) && line.split(whereSeparator: \.isWhitespace).contains("trust")
-            }
-            return "--auth-\(type)=\(isTrusted ? "trust" : method)"
-        }
+        return ["--auth-local=\(admitsAgentAsPeer ? "peer" : password)", "--auth-host=\(password)"]
     }
 
     private func runCustom(_ name: String, by deadline: Moment) async throws(BootstrapError) -> Bool {

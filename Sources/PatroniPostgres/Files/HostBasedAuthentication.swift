@@ -23,6 +23,18 @@ enum HostBasedAuthentication {
             }.joined()
     }
 
+    /// Returns the part of a `trust` rule that applies to the Unix socket or to a loopback address.
+    static func localTrustRules(in line: String) -> [String] {
+        let words = line.prefix { $0 != "#" }.split(whereSeparator: \.isWhitespace).map(String.init)
+        guard words.count >= 4, words.last == "trust" else { return [] }
+        if words[0] == "local" { return [line] }
+        let address = words.dropFirst(3).dropLast().joined(separator: "/")
+        return ["127.0.0.1", "::1"].compactMap { IPAddress($0) }.filter { loopback in
+            ["all", "samehost", "samenet", "localhost"].contains(address)
+                || IPNetwork(address)?.contains(loopback) == true
+        }.map { "\(words[..<3].joined(separator: " ")) \($0)/\($0.bitCount) trust" }
+    }
+
     fileprivate static func mightRefusePassword(_ line: String) -> Bool {
         let words = line.prefix { $0 != "#" }.split(whereSeparator: \.isWhitespace)
         guard let method = words.last, words.first != "local" else { return false }

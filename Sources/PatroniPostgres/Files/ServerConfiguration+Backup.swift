@@ -69,8 +69,8 @@ extension ServerConfiguration {
     }
 
     /// Appends the `bootstrap.pg_hba` rules to initdb's pg_hba.conf. Does nothing if `postgresql.pg_hba` is set or if
-    /// `hba_file` specifies a different file (CFG-131).
-    func appendHBARules(_ lines: [String], _ parameters: Parameters) async throws(FileError) {
+    /// `hba_file` specifies a different file (CFG-131). The rules in `first` precede initdb's.
+    func appendHBARules(_ lines: [String], first: [String] = [], _ parameters: Parameters) async throws(FileError) {
         let path = server.files.hbaFile
         let isConfigured =
             server.settings.hbaLines?.isEmpty == false || (parameters["hba_file"] ?? path.string) != path.string
@@ -78,8 +78,9 @@ extension ServerConfiguration {
         let files = server.files
         _ = try await offPool { () throws(FileError) -> Bool in
             let text = try FileReading.text(path, limit: ServerFileWriter.maximumFileSize)
+            let local = first.map { $0 + "\n" }.joined()
             let added = "\n" + lines.joined(separator: "\n") + "\n"
-            return try ServerFileWriter(files: files).writeIfChanged(path, text + added)
+            return try ServerFileWriter(files: files).writeIfChanged(path, local + text + added)
         }
     }
 

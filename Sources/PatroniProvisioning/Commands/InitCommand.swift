@@ -300,7 +300,9 @@ struct InitCommand: NodeCommand {
         if let dcs { try await requireUnusedClusterName(inDCS: dcs, from: host) }
         plan.settings.set(replicationMode.setting, at: ["bootstrap", "dcs", "synchronous_mode"])
         var changes = sourceLines + accessLines + ["use \(replicationMode.rawValue) replication"]
-        changes += adopt ? [] : DiskLimits(volumeOf: database.dataDirectory)?.apply(to: &plan.settings) ?? []
+        changes +=
+            adoption?.limitSlots(in: &plan.settings)
+            ?? DiskLimits(volumeOf: database.dataDirectory)?.apply(to: &plan.settings) ?? []
         changes += try adoption?.settings.verifyPreserved(in: plan.settings) ?? []
         changes += try await NodeBackupSetup(host: host).plan(backup, scope: cluster, &plan)
         for cluster in await DebianClusterRegistry(host: host).clusters(owning: database.dataDirectory) {

@@ -80,6 +80,16 @@ struct ServerAdoption: Sendable {
         return files
     }
 
+    /// Bounds the WAL of future slots, so that the agent keeps idle logical ones. An existing slot might already retain more.
+    /// Returns the lines for the plan's description.
+    func limitSlots(in settings: inout JSONObject) -> [String] {
+        guard replicationSlotNames.isEmpty else { return [] }
+        settings.set(25, at: ["bootstrap", "dcs", "postgresql", "max_slot_wal_keep_percent"])
+        return [
+            "limit the WAL that a replication slot retains to a quarter of the volume, unless max_slot_wal_keep_size is set"
+        ]
+    }
+
     /// Returns whether any relation has an init fork, which means that it is unlogged. The agent starts the server as a
     /// replica and promotes it, which resets unlogged relations.
     func hasUnloggedRelations(_ tools: ToolRunner) async throws(NodeError) -> Bool {
