@@ -75,21 +75,6 @@ enum ControlFile {
         return .success(control)
     }
 
-    /// Returns the file with another minimum recovery point, or nil if its layout is unknown or it is damaged.
-    static func settingMinimumRecoveryPoint(_ lsn: LSN, on timeline: Timeline, in bytes: [UInt8]) -> [UInt8]? {
-        guard case .success = parse(bytes),
-            let layout = layouts[UInt32(littleEndianInteger(in: bytes, offset: Offset.version, byteCount: 4))]
-        else { return nil }
-        var bytes = bytes
-        func write(_ value: UInt64, at offset: Int, byteCount: Int) {
-            for index in 0..<byteCount { bytes[offset + index] = UInt8(truncatingIfNeeded: value >> (8 * index)) }
-        }
-        write(lsn.rawValue, at: layout.minimumRecoveryEnd, byteCount: 8)
-        write(UInt64(timeline.rawValue), at: layout.minimumRecoveryTimeline, byteCount: 4)
-        write(UInt64(WALChecksum.of(bytes, count: layout.checksum)), at: layout.checksum, byteCount: 4)
-        return bytes
-    }
-
     private static func littleEndianInteger(in bytes: [UInt8], offset: Int, byteCount count: Int) -> UInt64 {
         bytes[offset..<offset + count].reversed().reduce(0) { $0 << 8 | UInt64($1) }
     }

@@ -64,17 +64,11 @@ package final class BackupReplay {
         guard failure == nil else { return observation }
         scheduleCycle()
         if observation.diagnosticConditions.rebuild == nil {
-            let done = target.start.lag(behind: position(in: observation) ?? target.start).bytes
+            let done = target.start.lag(behind: observation.status.running?.standby?.replayed ?? target.start).bytes
             let total = max(1, target.start.lag(behind: target.end).bytes)
             observation.diagnosticConditions.rebuild = RebuildProgress(.replay, percentage: Int(done * 100 / total))
         }
         return observation
-    }
-
-    /// Before the server accepts connections, only its restartpoints show the progress.
-    private func position(in observation: ServerObservation) -> LSN? {
-        guard case .initialized(let control) = observation.directory else { return nil }
-        return observation.status.running?.standby?.replayed ?? control.checkpoint
     }
 
     private func setTarget(_ new: ReplayTarget?) {
@@ -85,7 +79,7 @@ package final class BackupReplay {
         guard observation.status == .stopped, let exit = tracker.lastExitTime,
             case .initialized(let control) = observation.directory, control.state != .shutDownInRecovery
         else { return }
-        if exits.position != control.checkpoint { exits = (control.checkpoint, []) }
+        if exits.position != control.minimumRecoveryEnd { exits = (control.minimumRecoveryEnd, []) }
         if exits.times.count < Self.maximumExits { exits.times.insert(exit) }
         if exits.times.count == Self.maximumExits {
             recordFailure("PostgreSQL has exited \(Self.maximumExits) times without progress")

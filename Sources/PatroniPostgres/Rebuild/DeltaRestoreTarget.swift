@@ -19,8 +19,6 @@ package struct DeltaRestoreTarget: Sendable {
 
     private let data: FilePath
     private let majorVersion: Int
-    /// PostgreSQL would ignore the delay before the minimum recovery point.
-    private let isDelayed: Bool
     /// The external directories of the previous data.
     private let previous: [ExternalDirectory]
 
@@ -30,8 +28,6 @@ package struct DeltaRestoreTarget: Sendable {
     /// - Throws: If the restore would overwrite or delete files that might not belong to this member.
     package init(of server: LocalServer, locations: [String: String]) throws(JobFailure) {
         (data, majorVersion) = (server.files.dataDirectory, server.version / 10000)
-        let delay = ServerParameters.recoveryConfiguration(server)["recovery_min_apply_delay"]
-        isDelayed = delay.map { ParameterNumber.integer($0, unit: "ms") != 0 } ?? false
         do throws(FileError) { previous = try ExternalDirectory.all(of: data) } catch {
             throw JobFailure(error.description)
         }
@@ -94,7 +90,6 @@ package struct DeltaRestoreTarget: Sendable {
     package func complete(with files: SourceFiles, replayingTo target: ReplayTarget) throws(JobFailure) {
         do throws(FileError) {
             try target.write(in: data)
-            if !isDelayed { try target.requireForConsistency(in: data) }
             try files.install(in: data)
             try CloneMarker.remove(data)
         } catch { throw JobFailure(error.description) }

@@ -36,15 +36,6 @@ package struct ReplayTarget: Sendable, Hashable {
             AgentFile.replayTarget.path(in: data), json.text() + "\n", mode: GroupAccess.fileMode(in: data))
     }
 
-    /// Makes the target the minimum recovery point of a restored backup, as pg_rewind does with its source's position. Until
-    /// then, PostgreSQL refuses connections in a way that makes clients try their next host.
-    func requireForConsistency(in data: FilePath) throws(FileError) {
-        let file = data.appending("global/pg_control")
-        guard let bytes = ControlFile.settingMinimumRecoveryPoint(end, on: timeline, in: try FileReading.bytes(file))
-        else { return }
-        try AtomicFile.write(file, bytes, mode: GroupAccess.fileMode(in: data))
-    }
-
     /// A failover can end the timeline before the target. A delayed replica only has to receive the WAL.
     func isReached(in observation: ServerObservation) -> Bool {
         if case .initialized(let control) = observation.directory,

@@ -15,7 +15,7 @@ package struct StalledReplica: Sendable {
     package let systemIdentifier: SystemIdentifier
     /// The replay has reached at least this LSN.
     package let replayed: LSN
-    /// Whether ``replayed`` is in the current segment. It can be older if the server does not accept connections yet.
+    /// Whether ``replayed`` is the current position. It is older if the server does not accept connections yet.
     package let isPositionCurrent: Bool
 
     /// Returns nil in any other state.
@@ -36,19 +36,15 @@ package struct StalledReplica: Sendable {
         // pg_rewind sets the minimum recovery point to the source's position, which is ahead of the local WAL.
         var recorded = control.backupStart == nil ? control.minimumRecoveryEnd : control.checkpoint
         // The end of an earlier backup in the WAL clears `backupStart` too soon.
-        let shown = current == nil ? await base.snapshotWait.replayPosition(of: postmaster)?.segmentStart : nil
-        if let shown {
-            recorded = recorded.map { min($0, shown) }
-        } else if await offPool({ ReplayTarget(storedIn: directory) }) != nil {
-            recorded = control.checkpoint
+        if current == nil, let position = await base.snapshotWait.replayPosition(of: postmaster) {
+            recorded = recorded.map { min($0, position.segmentStart) }
         }
         guard let replayed = current ?? backupStart ?? recorded, replayed > .zero,
             !postmaster.hasExited
         else { return nil }
         (self.postmaster, self.upstream, systemIdentifier) = (postmaster, upstream, control.systemIdentifier)
         hasRestoreCommand = recovery.parameters["restore_command"]?.isEmpty == false
-        (walDirectory, self.replayed) = (directory.appending("pg_wal"), replayed)
-        isPositionCurrent = current != nil || replayed == shown
+        (walDirectory, self.replayed, isPositionCurrent) = (directory.appending("pg_wal"), replayed, current != nil)
     }
 
     package var isRunning: Bool { !postmaster.hasExited }
