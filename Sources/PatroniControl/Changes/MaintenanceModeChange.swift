@@ -69,7 +69,9 @@ struct MaintenanceModeChange: ClusterChange {
 
     /// Warns about a risk of split-brain and prompts for confirmation. Without a terminal, it requires `--force`.
     private func confirmSplitBrainRisk(_ session: ControlSession) async throws(ControlError) {
-        guard let problem = await FormerPrimaryCheck.splitBrainRisk(in: view, session) else { return }
+        guard let (problem, isElectionPostponed) = await FormerPrimaryCheck.splitBrainRisk(in: view, session) else {
+            return
+        }
         session.terminal.printError(
             """
             WARNING: resuming might cause split-brain: \(problem).
@@ -80,6 +82,7 @@ struct MaintenanceModeChange: ClusterChange {
             """)
         if isForced { return }
         guard session.terminal.isInteractive else {
+            if isElectionPostponed { return }
             throw .failed("the cluster was not resumed\nHINT: If the former primary is stopped, add --force.")
         }
         try await session.terminal.requireConfirmation(

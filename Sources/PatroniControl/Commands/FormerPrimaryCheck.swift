@@ -11,13 +11,22 @@ import PatroniPorts
 enum FormerPrimaryCheck {
     /// Returns a description of the split-brain risk, or nil if there is none. The risk is that a former primary is
     /// still running and does not detect the end of maintenance mode.
-    static func splitBrainRisk(in view: ClusterView, _ session: ControlSession) async -> String? {
+    static func splitBrainRisk(in view: ClusterView, _ session: ControlSession) async -> (
+        problem: String, isElectionPostponed: Bool
+    )? {
         if view.settings.isStandbyCluster { return nil }
         let reports = await view.cluster.members.queryAll { member in
             await session.fetchJSON("patroni", from: member, within: .seconds(3)).flatMap(
                 MemberReport.init(statusPage:))
         }
-        return splitBrainRisk(in: view.cluster, reports: reports.compactMapValues(\.self))
+        // While the replicas stream from a primary without an agent, they elect no leader.
+        let replicas = view.cluster.members.filter { $0.role != .primary }.map { reports[$0.name] ?? nil }
+        let areAllStreaming = replicas.allSatisfy {
+            if case .standby(_, isStreaming: true)? = $0?.server { true } else { false }
+        }
+        return splitBrainRisk(in: view.cluster, reports: reports.compactMapValues(\.self)).map {
+            ($0, view.cluster.leaderName == nil && areAllStreaming)
+        }
     }
 
     static func splitBrainRisk(in cluster: Cluster, reports: [MemberName: MemberReport]) -> String? {

@@ -5,8 +5,8 @@ import PatroniSupport
 
 /// Decides when to drop a replication slot that a user created. The slot is dropped only if it stays unused after
 /// PostgreSQL starts, the agent starts or maintenance mode ends. Patroni drops such slots only at those times (HA-289),
-/// and consumers rely on that. The leader never drops a logical slot whose WAL is bounded. A warning is logged at least one round before the drop, except for
-/// the logical slots of a new standby leader.
+/// and consumers rely on that. The leader never drops a logical slot whose WAL is bounded. A warning is logged at least
+/// one round before the drop, except for the logical slots of a new standby leader.
 package struct UnmanagedSlots: Sendable, Hashable {
     /// The state of the server during one round of slot management.
     package struct Server: Sendable, Hashable {

@@ -43,12 +43,17 @@ extension ServerInspector {
     /// that. The result is false unless ``synchronousStatus(by:)`` has seen that LSN.
     func hasCommitted(sinceFlushOf flushed: LSN, by deadline: Moment) async -> Bool {
         guard let lastFlush, lastFlush.lsn == flushed else { return false }
+        return await hasCommitted(since: lastFlush.snapshot, by: deadline)
+    }
+
+    /// Without a response, the result is true, because such commits cannot be ruled out.
+    func hasCommitted(since snapshot: String, by deadline: Moment) async -> Bool {
         let sql = """
             SELECT 1 FROM (SELECT txid_snapshot_xip($1::txid_snapshot) UNION ALL
              SELECT generate_series(txid_snapshot_xmax($1), txid_snapshot_xmax(txid_current_snapshot()) - 1)) AS s (xid)
             WHERE txid_status(xid) = 'committed' LIMIT 1
             """
-        return (try? await query(sql, [lastFlush.snapshot], by: deadline))?.isEmpty == false
+        return (try? await query(sql, [snapshot], by: deadline))?.isEmpty != true
     }
 }
 

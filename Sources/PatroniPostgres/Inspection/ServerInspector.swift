@@ -15,6 +15,7 @@ package actor ServerInspector {
     private var connection: SQLConnection?
     /// The former connection, if its last query has outlasted the caller's deadline.
     private var overdue: OverdueQuery?
+    private weak var connectionWithCatalogs: SQLConnection?
     private let login: BackgroundLogin
     private var standbyTimeline: StandbyTimeline?
     /// The newest timeline on which this replica has been observed since the postmaster started.
@@ -104,6 +105,7 @@ package actor ServerInspector {
         if connection == nil, await postmaster.status(by: deadline) == .starting { return .starting }
         do throws(SQLError) {
             let server = try await queryRunningServer(leaderTimeline: leaderTimeline, by: deadline)
+            if server.isPrimary { await loadCatalogsForStall(by: deadline) }
             if walFlushStallDuration ?? .zero >= FlushStallDetector.stallDurationBeforeWriteTest {
                 hasUnflushedCommits = await hasCommitted(sinceFlushOf: server.position, by: deadline)
             }
@@ -150,6 +152,16 @@ package actor ServerInspector {
             standbyTimeline = nil
         }
         return server
+    }
+
+    /// Runs the queries of a storage stall once per connection, because their first run reads catalogs and would then block it.
+    private func loadCatalogsForStall(by deadline: Moment) async {
+        guard purpose == .heartbeat, let connection, connection !== connectionWithCatalogs else { return }
+        connectionWithCatalogs = connection
+        _ = await hasCommitted(since: "9000000000000001:9000000000000001:", by: deadline)
+        _ = try? await TestWrite.remainsBlocked(until: time.now, time: time) { sql, parameters throws(SQLError) in
+            try await query(sql, parameters, by: deadline)
+        }
     }
 
     /// Tests the primary's storage with a small write if WAL flushing has stalled. Returns a description of the problem
@@ -238,7 +250,7 @@ package actor ServerInspector {
     private func run<Value: Sendable>(_ body: @escaping Body<Value>, on connection: SQLConnection, by deadline: Moment)
         async throws(SQLError) -> Value
     {
-        guard purpose == .heartbeat else { return try await body(connection, deadline) }
+        guard purpose == .heartbeat, time.now < deadline else { return try await body(connection, deadline) }
         let (result, end) = (PendingValue<Result<Value, SQLError>>(), PendingValue<Void>())
         let task = Task {
             let outcome = await Result.of { () async throws(SQLError) in try await body(connection, .distantFuture) }

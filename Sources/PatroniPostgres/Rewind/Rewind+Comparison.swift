@@ -62,6 +62,26 @@ extension Rewind {
         return await hasRewindLabel(isPending: false) ? await lacksWALForConsistency(by: deadline) : false
     }
 
+    /// Returns whether the WAL before the minimum recovery point has a later checkpoint than the last restartpoint. pg_rewind
+    /// might begin there, although a replica that was stopped during its crash recovery has not replayed up to it.
+    func hasCheckpoint(after control: ControlData) async -> Bool {
+        guard let last = control.checkpoint, let timeline = control.timeline, let end = control.minimumRecoveryEnd
+        else { return false }
+        return await offPool {
+            guard let wal = try? WALDirectory(server.files.walDirectory, timelines: [timeline]) else { return false }
+            var reader = WALReader(wal.header, wal, from: last)
+            while let record = reader.next(), record.startLSN < end {
+                // The first two record types of this resource manager are the checkpoints.
+                if record.startLSN > last, record.resourceManager == WALRecord.ResourceManagerID.xlog,
+                    record.info & 0xE0 == 0
+                {
+                    return true
+                }
+            }
+            return false
+        }
+    }
+
     /// Returns whether the local WAL ends before the minimum recovery point, so that pages might reflect WAL that is missing.
     ///
     /// pg_rewind reads the source's insert LSN after it has copied the WAL files, and records that LSN as the minimum

@@ -313,7 +313,8 @@ package struct Rewind: Sendable {
         // The end of an earlier backup in the WAL clears `backupStart` too soon.
         if await hasRewindLabel(isPending: false) || control.backupStart != nil { return true }
         let isFormerPrimary = await offPool { FormerPrimaryRecovery.isPending(in: server.files) }
-        return control.state.isUnclean || control.newestTimeline != control.timeline || isFormerPrimary
+        if control.state.isUnclean || control.newestTimeline != control.timeline || isFormerPrimary { return true }
+        return await hasCheckpoint(after: control)
     }
 
     private func completeRewind() async -> RewindOutcome {

@@ -125,7 +125,9 @@ final class FormerPrimaryRecovery {
     /// PostgreSQL can accept connections before it has replayed its own WAL. A server whose restart is due is starting too.
     func advance(_ status: ServerStatus, by deadline: Moment) async -> ServerStatus {
         guard let running = status.running, let pid = base.tracker.runningPostmaster?.pid else { return status }
-        if running.isPrimary { (hasDiverged, fork, rejectedArchive, verified) = (nil, nil, nil, nil) }
+        if running.isPrimary {
+            (hasDiverged, fork, rejectedArchive, verified, hasShorterArchivedSegment) = (nil, nil, nil, nil, false)
+        }
         if let verified, pid == verified.pid {
             if needsRestart(following: .nobody) { return .starting }
             // Another member can be promoted later, so the archive is polled as PostgreSQL would poll it.
