@@ -25,7 +25,7 @@ enum FormerPrimaryCheck {
             if case .standby(_, isStreaming: true)? = $0?.server { true } else { false }
         }
         return splitBrainRisk(in: view.cluster, reports: reports.compactMapValues(\.self)).map {
-            ($0, view.cluster.leaderName == nil && areAllStreaming)
+            ($0, !replicas.isEmpty && areAllStreaming)
         }
     }
 
