@@ -63,7 +63,8 @@ def local_configuration(setup: Setup, member: MemberSetup, address: str, directo
         'name': member.name,
         **({'site': member.site} if member.site else {}),
         'tags': dict(member.tags),
-        'restapi': dict.fromkeys(('listen', 'connect_address'), f'{address}:{REST_PORT}'),
+        # The operator's host is not a member.
+        'restapi': {**dict.fromkeys(('listen', 'connect_address'), f'{address}:{REST_PORT}'), 'allowlist': ['10.77.0.0/24']},
         'watchdog': {'mode': 'off'},
         # With small WAL segments, a light workload makes PostgreSQL archive and remove segments.
         'bootstrap': {

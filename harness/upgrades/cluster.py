@@ -83,7 +83,11 @@ class Node(Host):
             'scope': SCOPE,
             'name': self.name,
             **self.cluster.etcd.section,
-            'restapi': dict.fromkeys(('listen', 'connect_address'), f'{self.address}:{REST_PORT}'),
+            # patronictl runs on a host that is not a member.
+            'restapi': {
+                **dict.fromkeys(('listen', 'connect_address'), f'{self.address}:{REST_PORT}'),
+                'allowlist': ['10.77.0.0/24'],
+            },
             'watchdog': {'mode': 'off'},
             'bootstrap': bootstrap,
             'tags': tags,
