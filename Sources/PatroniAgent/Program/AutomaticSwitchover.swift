@@ -105,10 +105,10 @@ struct AutomaticSwitchover: Sendable {
     /// Commits that have not waited for a standby, which every mode allows, need a clean shutdown, and so an unused WAL reserve.
     private func successorOfFullLeader(_ snapshot: StatusSnapshot) async -> Member? {
         let settings = await readSettings()
-        // A switchover empties unlogged tables, whereas the space might return in time.
-        if await offPool({ UnloggedRelations.mightExist(in: settings.dataDirectory) }) { return nil }
         let reserve = WALReserve(settings)
         guard await offPool({ reserve.isReleaseDue }) else { return nil }
+        // A switchover empties unlogged tables, whereas the space might return in time.
+        if await offPool({ UnloggedRelations.mightExist(in: settings.dataDirectory) }) { return nil }
         guard let cluster = snapshot.cluster, let end = await backend.readPostgresStatus().status?.running?.position
         else { return nil }
         await time.sleep(until: time.now + .milliseconds(200))
