@@ -25,7 +25,6 @@ package enum BackupRepository: Sendable, Hashable, CustomStringConvertible {
         self = .directory(path)
     }
 
-    /// The text that ``init(_:)`` parses.
     /// Returns an error if a new stanza would be stored unencrypted outside the cluster's own storage.
     package func encryptionProblem(hasPassphrase: Bool, allowsUnencrypted: Bool) -> String? {
         guard case .s3 = self, !hasPassphrase, !allowsUnencrypted else { return nil }
@@ -36,6 +35,7 @@ package enum BackupRepository: Sendable, Hashable, CustomStringConvertible {
             """
     }
 
+    /// The text that ``init(_:)`` parses.
     package var description: String {
         switch self {
         case .directory(let path): path.string

@@ -110,7 +110,7 @@ package struct UnmanagedSlots: Sendable, Hashable {
 }
 
 extension ExistingSlot {
-    /// Whether the slot might have unread changes, and cannot fill the disk while its consumer is away.
+    /// Whether the slot might have unread changes, and cannot fill the disk while its consumer is disconnected.
     fileprivate func isKeptForConsumer(on server: UnmanagedSlots.Server) -> Bool {
         kind != .physical && isBounded && !server.isFollower
     }
