@@ -68,13 +68,13 @@ actor LocalServerMirror {
         return hasChanged ? Set(secrets.filter { current[$0.key] != $0.value }.keys) : nil
     }
 
-    /// A name that cannot be resolved matches no client, as in PostgreSQL.
+    /// As in PostgreSQL, a name that cannot be resolved matches no client, and only the resolver limits the time.
     private func resolveHosts(in rules: [JSON]) async -> [String: [IPAddress]] {
         let names = ClientRules.hostNames(in: rules)
         if time.now >= hostsExpireAt || Set(names) != Set(addressesByHostName.keys) {
             addressesByHostName = [:]
             for name in names {
-                let found = await HostResolver.addresses(of: name, by: time.now + .seconds(2), time: time)
+                let found = await HostResolver.addresses(of: name, by: .distantFuture, time: time)
                 addressesByHostName[name] = found.sorted().compactMap { IPAddress($0) }
             }
             hostsExpireAt = time.now + .seconds(10)
@@ -101,13 +101,14 @@ actor LocalServerMirror {
         }
         guard let serverFiles else { return hasChanged }
         let common = await commonSettings()
-        guard let serverFiles else { return try await update(files.tls, common) || hasChanged }
+        guard let serverFiles else { return try await update(files.includedSettings, common) || hasChanged }
         let (problem, certificate) = await offPool {
             (PostgresTLSCheck(serverFiles).unusableReason(), try? FileReading.text(FilePath(serverFiles.certificate)))
         }
         if let problem { throw MirrorError(description: problem) }
         let isRenewed = exchange(&loadedCertificate, with: certificate).map { $0 != certificate } == true
-        return try await update(files.tls, common + tlsSettings(serverFiles, verifies: !authorities.isEmpty))
+        return try await update(
+            files.includedSettings, common + tlsSettings(serverFiles, verifies: !authorities.isEmpty))
             || hasChanged
             || isRenewed
     }

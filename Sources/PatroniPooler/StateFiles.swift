@@ -19,8 +19,8 @@ package struct StateFiles: Sendable {
     var trustedCAs: FilePath { target.parent.appending("ca.crt") }
     package var roles: FilePath { target.parent.appending("userlist.txt") }
     var clientRules: FilePath { target.parent.appending("pg_hba.conf") }
-    /// The settings that `pgbouncer.ini` includes, which are not only those of TLS.
-    package var tls: FilePath { target.parent.appending("tls.ini") }
+    /// The settings that `pgbouncer.ini` includes.
+    package var includedSettings: FilePath { target.parent.appending("tls.ini") }
 
     /// Returns the server to which PgBouncer routes, or last routed.
     package func readTarget() -> Endpoint? {

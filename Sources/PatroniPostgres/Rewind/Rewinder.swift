@@ -196,7 +196,8 @@ final class Rewinder {
     /// would make it unusable.
     private func endInterruptedBackup(_ rewind: Rewind, leader: ServerAddress) async {
         let files = rewind.server.files
-        guard let control = try? await instance.controlDataReader.read(by: time.now + .seconds(2)), control.allowsRewind
+        guard rewind.server.version < 150_000,
+            let control = try? await instance.controlDataReader.read(by: time.now + .seconds(60)), control.allowsRewind
         else { return }
         // A start as a replica renames the label.
         let hasStarted =

@@ -27,7 +27,9 @@ struct PoolerSetup {
     }
 
     private var configuration: String { (try? FileReading.text(Self.configurationFile)) ?? "" }
-    private var usesControllerFiles: Bool { configuration.contains(StateFiles(PoolerSettings()).tls.string) }
+    private var usesControllerFiles: Bool {
+        configuration.contains(StateFiles(PoolerSettings()).includedSettings.string)
+    }
 
     /// Changes nothing.
     func checkPrerequisites() async throws(NodeError) {
@@ -73,7 +75,7 @@ struct PoolerSetup {
         for unit in [Services.pooler, Services.pgBouncer] { try await host.services.enable(unit) }
         try await host.services.restart(Services.pooler)
         try await retrying(within: .seconds(60)) { () throws(NodeError) in
-            if [files.target, files.roles, files.tls].allSatisfy(FileReading.exists) { return }
+            if [files.target, files.roles, files.includedSettings].allSatisfy(FileReading.exists) { return }
             throw NodeError(
                 """
                 the controller could not find the primary or read the local PostgreSQL

@@ -10,5 +10,4 @@ enum InitialReplicationMode: String, Sendable {
 
     /// The value of `synchronous_mode`. In quorum mode, the failure of one standby does not delay commits.
     var setting: JSON { self == .synchronous ? "quorum" : false }
-
 }
