@@ -157,6 +157,26 @@ import Testing
         expect(await events(of: 0, in: plan), has: ["failsafe/accepted"], lacks: Self.ended)
     }
 
+    @Test(arguments: sealedFailoverModes, [(Fault.agentCrash(1), 25), (.nodeFreeze(0), 7), (.peerPartition(0), 40)])
+    func `a primary continues while the DCS is full`(mode: JSONObject, fault: (Fault, seconds: Int)) async {
+        let plan = plan(mode, members: 2, [(.fullDCS, 60, 150), (fault.0, 80, fault.seconds)])
+        expect(await events(of: 0, in: plan), has: ["the leader with the lock"], lacks: Self.ended)
+    }
+
+    @Test(arguments: sealedFailoverModes)
+    func `a standby does not seal while the DCS rejects its report`(mode: JSONObject) async {
+        let plan = plan(mode, [(.fullDCS, 61, 150), (.nodeFreeze(0), 61, 7)])
+        expect(await events(of: 1, in: plan), has: ["sealed-failover"], lacks: ["sealed-failover/seal"])
+        expect(await events(of: 0, in: plan), has: ["the leader with the lock"], lacks: Self.ended)
+    }
+
+    @Test(arguments: sealedFailoverModes)
+    func `sealed failover works again when the DCS has room`(mode: JSONObject) async {
+        let plan = plan(mode, [(.fullDCS, 60, 40), (.nodeCrash(0), 120, 60)])
+        let lines = await events(of: 1, in: plan) + events(of: 2, in: plan)
+        expect(lines, has: ["sealed-failover/won"], lacks: [])
+    }
+
     @Test func `a stopped replica does not prevent the resumption in failsafe mode`() async {
         let faults: [(Fault, at: Int, lasts: Int)] = [
             (.dcsOutage(isForgiving: true), 60, 200), (.serverCrash(2), 70, 1), (.nodeFreeze(0), 100, 35),

@@ -28,6 +28,9 @@ package struct DCSError: Error, Sendable, Hashable, Codable, CustomStringConvert
     }
 
     package var description: String { explanation }
+
+    /// Whether etcd has exceeded its quota. It then rejects writes, but still renews leases.
+    package var isOutOfSpace: Bool { explanation.contains("database space exceeded") }
 }
 
 /// The outcome of a conditional write.

@@ -132,7 +132,7 @@ package actor PathBasedDCSClient: DCSClient {
         // The deletion is unconditional, so it does not prove that no takeover happened, and a conflict is returned.
         // The caller must read the list again and confirm the leader lock, which a takeover would have changed in the
         // same transaction.
-        guard isCurrent, case .unknown(let failure) = outcome, failure.explanation.contains("database space exceeded"),
+        guard isCurrent, case .unknown(let failure) = outcome, failure.isOutOfSpace,
             backend.capabilities.contains(.transactions), await delete(key, deadline).isWritten
         else { return outcome }
         return .conflict

@@ -47,6 +47,9 @@ package struct CombinedWriteDeadlines: Sendable, Hashable {
         forSuccessorsKey.recordLockHeld(at: requestedAt)
     }
 
+    /// The key `successors` needs no withdrawal, because it is deleted if it cannot be written.
+    package mutating func recordFullDCS(at now: Moment) { forSyncKey.withdrawVersion(at: now) }
+
     // MARK: Heartbeats
 
     package mutating func beginHeartbeatRound(_ key: TakeoverList.DCSKey, at now: Moment, by me: MemberName)

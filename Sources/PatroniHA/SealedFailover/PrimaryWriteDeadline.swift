@@ -12,7 +12,8 @@ import PatroniSupport
 /// all but `quorum` of the standbys have promised, in their heartbeat responses, not to seal.
 ///
 /// When the promises run out, this member must write a new list in its own name. The DCS accepts that write from either
-/// this member or a successor, but never from both.
+/// this member or a successor, but never from both. If the DCS is full, this member withdraws the version instead: a standby
+/// seals only on the version in its last heartbeat.
 ///
 /// This member measures each promise from just before it sent the heartbeat. The standby measures from the heartbeat's
 /// arrival, which is later.
@@ -25,7 +26,8 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
         case none
         /// The previous agent process of this member might have sent heartbeats at an unknown time.
         case possibleFromPreviousAgent
-        case possibleSince(Moment)
+        /// The heartbeats that were sent after `withdrawnAt` have no version.
+        case possibleSince(Moment, withdrawnAt: Moment? = nil)
     }
 
     private struct Promise: Sendable, Hashable {
@@ -98,12 +100,21 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
         if let listMissingSince, requestedAt > listMissingSince { (takeoverRisk, self.listMissingSince) = (.none, nil) }
     }
 
+    /// Leaves the version out of the heartbeats until the list has been rewritten. Call it while the DCS is full, so that
+    /// a standby that fails later requires no write.
+    package mutating func withdrawVersion(at now: Moment) {
+        if case .possibleSince(let began, nil) = takeoverRisk { takeoverRisk = .possibleSince(began, withdrawnAt: now) }
+    }
+
+    private var isVersionWithdrawn: Bool { if case .possibleSince(_, .some) = takeoverRisk { true } else { false } }
+
     // MARK: Heartbeats
 
     /// Starts a round of heartbeats and returns the takeover list version to send in them. If the result is nil, the
     /// heartbeats do not enable a sealed failover and only collect the standbys' promises not to take over.
     package mutating func beginHeartbeatRound(at now: Moment, by me: MemberName) -> KeyVersion? {
-        guard takeoverList.isLed(by: me), let listVersion = takeoverList.versionQualifiedByKey else { return nil }
+        guard takeoverList.isLed(by: me), !isVersionWithdrawn, let listVersion = takeoverList.versionQualifiedByKey
+        else { return nil }
         if !isEarlyTakeoverPossible {
             // Do not send the list version until enough standbys have recently promised not to take over. Otherwise
             // another write of the list would be due immediately.
@@ -171,10 +182,12 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
         guard isEarlyTakeoverPossible else { return nil }
         // Stop writes at once if this member has been or might have been replaced, because the standbys' promises then
         // no longer apply.
-        guard takeoverList.isLed(by: me), case .possibleSince(let began) = takeoverRisk else {
+        guard takeoverList.isLed(by: me), case .possibleSince(let began, let withdrawnAt) = takeoverRisk else {
             return Moment(nanoseconds: 0)
         }
-        if requiredPromiseCount <= 0 { return nil }
+        let unableToSeal = takeoverList.standbys.compactMap { promises[$0.lowercasedApplicationName] }
+            .count { $0.renewedAt > withdrawnAt ?? $0.renewedAt }
+        if requiredPromiseCount <= unableToSeal { return nil }
         if let promisesRevokedBefore, promisesRevokedBefore >= began { return requiredPromisesExpireAt ?? began }
         // The deadline is at least one promise duration after the first heartbeat, because no standby can take over
         // sooner.
@@ -191,7 +204,7 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
     }
 
     package func requiredStep(at now: Moment, me: MemberName) -> Step {
-        guard let end = writeDeadline(for: me) else { return .allowWrites }
+        guard let end = writeDeadline(for: me) else { return isVersionWithdrawn ? .rewriteTakeoverList : .allowWrites }
         if now >= end - Heartbeat.suspensionMargin { return .suspendWrites }
         return now >= end - timeReservedForListRewrite ? .rewriteTakeoverList : .allowWrites
     }

@@ -131,14 +131,15 @@ enum SealedFailover {
             "wait-for-the-others",
             """
             If the leader's heartbeats have just stopped, the agent waits briefly for the other replicas to detect \
-            the failure too.
+            the failure too. It also waits until the DCS has its own report, because a seal ends only with a DCS write.
             """
         ) {
             situation in
-            guard !situation.isSealed, !situation.observation.sealedFailover.haveAllStandbysHadTimeToDetectFailure,
-                !membersPossiblyReachingLeader(situation).isEmpty,
-                let leader = situation.leader
-            else { return nil }
+            let isReported = situation.cluster?.membersMissingLeader.contains { $0.name == situation.me } == true
+            let awaitsOthers =
+                !situation.observation.sealedFailover.haveAllStandbysHadTimeToDetectFailure
+                && !membersPossiblyReachingLeader(situation).isEmpty
+            guard !situation.isSealed, !isReported || awaitsOthers, let leader = situation.leader else { return nil }
             return .endCycle(.leaderUnreachable(leader), again: .milliseconds(100))
         },
         Rule(

@@ -71,7 +71,7 @@ struct StatusLayer {
             config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
             lease: state.lease, leaseFile: leaseFile, requests: state.requests, memberStatus: memberStatus,
             board: statusBoard, duplicates: memberKeyGuard, cloneGuard: state.cloneGuard, failsafe: state.failsafe,
-            seals: sealKeeper,
+            seals: sealKeeper, takeoverLists: state.takeoverLists,
             heartbeatFailures: state.heartbeatFailures, syncOptOut: syncOptOut, citusWorker: citusWorker,
             dcs: ports.dcs, monitor: ports.server.monitor, leaseGuard: ports.leaseGuard, time: ports.time,
             log: ports.logger)

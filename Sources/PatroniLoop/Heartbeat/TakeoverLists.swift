@@ -95,6 +95,11 @@ final class TakeoverLists {
 
     func recordWrite(_ list: TakeoverList, _ outcome: WriteOutcome) {
         writeDeadlines.recordListWrite(list, outcome, receivedAt: now)
+        if case .unknown(let failure) = outcome { recordFailedDCSWrite(failure) }
+    }
+
+    func recordFailedDCSWrite(_ failure: DCSError) {
+        if failure.isOutOfSpace { writeDeadlines.recordFullDCS(at: now) }
     }
 
     func recordLockHeld(at requestTime: Moment) { writeDeadlines.recordLockHeld(at: requestTime) }

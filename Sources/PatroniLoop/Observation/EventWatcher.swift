@@ -52,14 +52,13 @@ final class EventWatcher {
         // Permanent slots on a replica track the leader's slots, so that their consumers receive few duplicates after a failover.
         case .statusKey: if leader != me, cluster.current?.hasPermanentSlots == true { wakeUp.wake(.dcsChanged) }
         case .member(let name):
-            if name == me { return }
+            // While the leader is unresponsive, every member's key matters: it can report the lost contact, or a seal.
+            let isLeaderSuspect = leaderMonitor.unresponsiveLeader != nil
+            if name == me, !isLeaderSuspect { return }
             // Start a cycle for a new member, because it needs a replication slot.
             if cluster.current?.hasMember(name) != true { return wakeUp.wake(.memberKeyChanged) }
             let tracksStandbys =
                 (settings.managesSynchronousStandbys || settings.allowsAsyncSealedFailover) && leader == me
-            // While the leader is unresponsive, another member's key matters: that member might also have lost contact
-            // with the leader, or might have sealed.
-            let isLeaderSuspect = leaderMonitor.unresponsiveLeader != nil
             // The leader's key always matters, because the WAL receiver must reconnect as soon as the leader has restarted.
             guard name == leader || tracksStandbys || isLeaderSuspect else { return }
             Task {

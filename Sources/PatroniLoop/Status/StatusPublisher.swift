@@ -25,6 +25,7 @@ final class StatusPublisher {
     private let cloneGuard: CloneGuard
     private let failsafe: FailsafeMembership
     private let seals: SealKeeper
+    private let takeoverLists: TakeoverLists
     private let heartbeatFailures: HeartbeatFailures
     private let syncOptOut: SyncStandbyOptOut
     private let citusWorker: CitusWorker
@@ -39,6 +40,7 @@ final class StatusPublisher {
         lease: LeaseStatus, leaseFile: LeaseFile, requests: RequestQueue, memberStatus: MemberStatus,
         board: StatusBoard,
         duplicates: MemberKeyGuard, cloneGuard: CloneGuard, failsafe: FailsafeMembership, seals: SealKeeper,
+        takeoverLists: TakeoverLists,
         heartbeatFailures: HeartbeatFailures, syncOptOut: SyncStandbyOptOut, citusWorker: CitusWorker,
         dcs: any DCSClient, monitor: any ServerMonitoring, leaseGuard: any LeaseGuard, time: any TimeSource,
         log: Logger
@@ -56,6 +58,7 @@ final class StatusPublisher {
         self.cloneGuard = cloneGuard
         self.failsafe = failsafe
         self.seals = seals
+        self.takeoverLists = takeoverLists
         self.heartbeatFailures = heartbeatFailures
         self.syncOptOut = syncOptOut
         self.citusWorker = citusWorker
@@ -81,7 +84,6 @@ final class StatusPublisher {
         }
         async let memberOutcome = writeMemberKey()
         var writeError: DCSError?
-        defer { board.recordDCSWriteError(writeError) }
         if lease.isValid, let status = makeLeaderStatus() {
             if case .unknown(let failure) = await dcs.writeStatus(status, by: deadline) {
                 log.warning("could not write the leader's LSN to the DCS: \(failure)")
@@ -95,6 +97,8 @@ final class StatusPublisher {
         } else {
             citusWorker.memberWasPublished(member)
         }
+        board.recordDCSWriteError(writeError)
+        if let writeError { takeoverLists.recordFailedDCSWrite(writeError) }
     }
 
     // MARK: The member key

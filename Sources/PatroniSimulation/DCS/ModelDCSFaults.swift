@@ -5,6 +5,7 @@ struct ModelDCSFaults {
     var activeOutageCount = 0
     /// The additional latency of every request.
     var extraLatency: Duration = .zero
+    var isFull = false
     /// The percentage of DCS requests that are lost, by member index. `responseLossPercentByMember` is the same for
     /// responses.
     var requestLossPercentByMember: [Int: Int] = [:]
@@ -24,7 +25,7 @@ struct ModelDCSFaults {
     var bufferedRequests: [() -> Void] = []
 
     var isAnyActive: Bool {
-        isDown || hungServer != nil || extraLatency > .zero || !requestLossPercentByMember.isEmpty
+        isDown || isFull || hungServer != nil || extraLatency > .zero || !requestLossPercentByMember.isEmpty
             || !responseLossPercentByMember.isEmpty
             || !writeDelayByMember.isEmpty
     }

@@ -28,6 +28,7 @@ extension Fault {
             "\(name(member))'s conditional writes travel \(extra.inSeconds) s"
         case .dcsOutage(let isForgiving):
             "the store is out\(isForgiving ? ", and will give every session its time again" : "")"
+        case .fullDCS: "the DCS is full"
         case .slowDCS(let delay): "the store takes \(delay.inSeconds) s"
         case .hungDCSServer(let ofLeader, let led):
             "the store's server that \(ofLeader ? "the leader" : "a standby") uses hangs\(led ? ", which led the others" : "")"

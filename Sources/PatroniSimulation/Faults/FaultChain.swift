@@ -64,7 +64,8 @@ extension Fault {
         case .lostRequests(let role, let percent): .lostRequests(member(role), percent: percent)
         case .lostResponses(let role, let percent): .lostResponses(member(role), percent: percent)
         case .delayedDCSWrites(let role, let extra): .delayedDCSWrites(member(role), extra)
-        case .dcsOutage, .slowDCS, .hungDCSServer, .remoteSitePartition, .dcsRestore, .commandCrash, .commandFreeze,
+        case .dcsOutage, .slowDCS, .fullDCS, .hungDCSServer, .remoteSitePartition, .dcsRestore, .commandCrash,
+            .commandFreeze,
             .abortRequest, .dcsRollback:
             self
         case .siteLoss(let role): .siteLoss(member(role))

@@ -150,6 +150,8 @@ enum Fault: Hashable {
     /// If `isForgiving` is true, every session gets its full TTL again when the outage ends, as in etcd.
     case dcsOutage(isForgiving: Bool)
     case slowDCS(Duration)
+    /// The DCS renews sessions, serves reads and deletes keys, but rejects all other writes, like an etcd over its quota.
+    case fullDCS
     /// One DCS server keeps responding although it has lost quorum. `ofLeader` selects the DCS server that the Patroni
     /// leader uses, as opposed to a replica's. `led` is true if the hung server was the leader of the DCS cluster.
     case hungDCSServer(ofLeader: Bool, led: Bool)

@@ -73,6 +73,7 @@ extension SimulationWorld {
             dcsFaults.responseLossPercentByMember[member] = isOn ? percent : nil
         case .delayedDCSWrites(let member, let extra): dcsFaults.writeDelayByMember[member] = isOn ? extra : nil
         case .dcsOutage(let isForgiving): setDCSOutage(isOn: isOn, renewsSessions: isForgiving)
+        case .fullDCS: dcsFaults.isFull = isOn
         case .slowDCS(let delay): dcsFaults.extraLatency += isOn ? delay : .zero - delay
         case .hungDCSServer(let ofLeader, let led):
             setDCSServerHung(fault, usedByLeader: ofLeader, wasRaftLeader: led, isOn: isOn)

@@ -22,6 +22,7 @@ struct SimulatedKeyServer: KeyServer {
     private var quorumReadConsistency: ModelConsistency { trustsSingleServer ? .anyServer : .quorum }
 
     static let timeoutFailure = DCSError(.unreachable, "no answer in time")
+    private static let quotaFailure = DCSError(.unavailable, "etcdserver: mvcc: database space exceeded")
 
     /// Sends an operation to the model DCS. If no response arrives by the deadline, it might or might not have been
     /// applied.
@@ -62,9 +63,12 @@ struct SimulatedKeyServer: KeyServer {
     // MARK: Sessions
 
     func createSession(_ ttl: Duration, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> SessionGrant {
-        try await request(by: deadline) { dcs, now in
-            SessionGrant(id: dcs.grantSession(ttl, at: now), validity: ttl, revision: nil)
+        let grant = try await request(by: deadline) { [world] dcs, now in
+            world.dcsFaults.isFull
+                ? nil : SessionGrant(id: dcs.grantSession(ttl, at: now), validity: ttl, revision: nil)
         }.value
+        guard let grant else { throw Self.quotaFailure }
+        return grant
     }
 
     func renewSession(
@@ -103,7 +107,9 @@ struct SimulatedKeyServer: KeyServer {
         let written = try await request(
             by: deadline, detour: isDelayable ? world.dcsFaults.writeDelayByMember[member] ?? .zero : .zero
         ) {
-            dcs, _ in
+            dcs, _ -> KeyWriteResult? in
+            let addsData = write.operations.contains { if case .put = $0 { true } else { false } }
+            if world.dcsFaults.isFull, addsData { return nil }
             let old = dcs.cluster.sync
             let written = dcs.write(write)
             if case .applied = written, write.operations.last == .delete(ClusterKey.leader),
@@ -116,6 +122,7 @@ struct SimulatedKeyServer: KeyServer {
             }
             return written
         }.value
+        guard let written else { throw Self.quotaFailure }
         if case .applied = written, case .put(ClusterKey.leader, _, _)? = write.operations.first {
             world.fireTriggers(.leaderLockAcquired(member))
         }

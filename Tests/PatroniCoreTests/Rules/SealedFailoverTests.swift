@@ -14,7 +14,9 @@ extension Observation {
             for name in ["alpha", "beta", "gamma"] as [MemberName] {
                 cluster.change(name) { $0.sealedFailoverStatus = SealedFailoverStatus() }
             }
-            cluster.change("gamma") { $0.sealedFailoverStatus?.unreachableLeader = "alpha" }
+            for name in ["beta", "gamma"] as [MemberName] {
+                cluster.change(name) { $0.sealedFailoverStatus?.unreachableLeader = "alpha" }
+            }
         }.with { now in
             now.sealedFailover.unreachableLeader = "alpha"
             now.sealedFailover.haveAllStandbysHadTimeToDetectFailure = true
@@ -87,6 +89,10 @@ extension Seal {
             .deserted.gamma { $0.sealedFailoverStatus?.unreachableLeader = nil }.sealing {
                 $0.haveAllStandbysHadTimeToDetectFailure = false
             },
+            fires: "sealed-failover/wait-for-the-others", then: .settles(.leaderUnreachable("alpha"))),
+        Row(
+            "the DCS has not accepted beta's own report",
+            .deserted.cluster { $0.change("beta") { $0.sealedFailoverStatus?.unreachableLeader = nil } },
             fires: "sealed-failover/wait-for-the-others", then: .settles(.leaderUnreachable("alpha"))),
         Row(
             "gamma has not said that it misses the leader: it is asked",
