@@ -104,6 +104,31 @@ extension IntegrationTests {
             }
         }
 
+        @Test func `a replica refuses connections until it has replayed the WAL since its backup`() async throws {
+            let ours = try await Lab.shared.value.ours
+            var options = Self.options
+            options.dynamicPostgres = ["parameters: {archive_mode: 'on'}"]
+            try await TestCluster.with(.embedded, members: [ours, ours], options: options) { cluster in
+                let primary = try await cluster.waitForLeader()
+                let replica = try #require(try await cluster.replicas().first)
+                try #require(try await primary.control("backup setup --force --repo \(primary.folder)/repo").succeeded)
+                try await primary.sql("CREATE TABLE filler AS SELECT generate_series(1, 2000000)")
+                try await primary.sql("CREATE TABLE latest ()")
+                try await eventually("the table is replicated") { try await replica.sql("TABLE latest") }
+                let startTime = "SELECT pg_postmaster_start_time()"
+                let formerStart = try await replica.sql(startTime)
+
+                try #require(try await replica.control("reinit batman \(replica.name) --force").succeeded)
+                let hasTable = try await eventually("the rebuilt replica responds", within: .seconds(120)) {
+                    let row = try await replica.sql("\(startTime), to_regclass('latest') IS NOT NULL")
+                    return row.hasPrefix(formerStart) ? nil : row.hasSuffix("|t")
+                }
+                #expect(hasTable)
+                try await cluster.waitForStreaming(replica)
+                #expect(try await replica.sql("SELECT count(*) FROM pg_settings WHERE pending_restart") == "0")
+            }
+        }
+
         private func expectFetchOfMissingWAL(on replica: TestMember, from primary: TestMember, in cluster: TestCluster)
             async throws
         {

@@ -161,8 +161,8 @@ enum Who: String, CaseIterable {
     func `a rebuilt replica is ready when it has reached its replay target`(_ target: String) {
         var snapshot = StatusSnapshot.replica { $0.cluster = batman(position: 1000) }
         snapshot.standby { $0.replayed = LSN(999) }
-        for (position, isReady) in [(LSN(1000), false), (LSN(999), true)] {
-            snapshot.backupReplay = BackupReplayStatus(target: position)
+        for (position, isReady) in [(LSN(1000), false), (LSN(999), false), (nil, true)] {
+            snapshot.backupReplay = position.map { BackupReplayStatus(target: $0) }
             let check = HealthCheck(snapshot, now: snapshot.serverObservedAt)
             #expect((target == "/readiness" ? check.notReadyReason() == nil : check.passes(target)) == isReady)
         }

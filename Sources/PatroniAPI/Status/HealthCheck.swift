@@ -111,8 +111,8 @@ struct HealthCheck: Sendable {
         return !isLagging(from: server.replayedLSN, limit: limit)
     }
 
-    /// Whether a rebuilt replica still lacks commits that a base backup would have contained.
-    private var isReplayingBackup: Bool { snapshot.backupReplay.map { server.replayedLSN < $0.target } == true }
+    /// Whether the replica is being rebuilt from a backup, and does not listen on its configured port yet.
+    private var isReplayingBackup: Bool { snapshot.backupReplay != nil }
 
     private func isLagging(from position: LSN, limit: Int64) -> Bool {
         let leader = snapshot.leaderPosition(server)

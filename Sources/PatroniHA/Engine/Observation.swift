@@ -36,6 +36,8 @@ package struct Observation: Sendable, Hashable, Codable {
     package var backupReplayFailure: String?
     /// The leader's LSN at the start of that rebuild, until the replica has replayed it.
     package var backupReplayTarget: LSN?
+    /// Whether the server has replayed that WAL, but still listens on the temporary port of the rebuild.
+    package var needsRestartAfterBackupReplay: Bool?
     /// The member in `replicatefrom`, if it has stopped responding and is not streaming again yet.
     package var failedUpstream: MemberName?
     /// Why the required watchdog is unusable. It is nil if the watchdog works or is not required.
@@ -79,6 +81,7 @@ package struct Observation: Sendable, Hashable, Codable {
             "hasPromotionRequest", postgresSuspendedSince = "suspendedSince", isUnconfirmedClone,
             needsHandoverPreparation, isHandoverPrepared, failedUpstream, savedUnfencedLeader, wasRestoredWithoutLeader
         case backupReplayFailure, backupReplayTarget, serverUnresponsiveSince, leaseExtendedAt, timelineContinuation
+        case needsRestartAfterBackupReplay
     }
 
     package init(

@@ -48,6 +48,8 @@ extension Reason {
         case .reinitializingDiverged: "reinitializing due to diverged timelines"
         case .reinitializingAfterFailedReplay(let why):
             "reinitializing because the restored backup could not be replayed: \(why)"
+        case .restartingAfterBackupReplay:
+            "restarting PostgreSQL on its configured port because it has replayed the WAL since the backup"
         case .reinitializingMissingWAL(let why):
             "reinitializing because required WAL has been removed from the upstream server: \(why)"
         default:

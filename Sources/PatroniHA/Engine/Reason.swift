@@ -39,6 +39,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case reinitializingDiverged
     case reinitializingMissingWAL(String)
     case reinitializingAfterFailedReplay(String)
+    case restartingAfterBackupReplay
     case copyingSlots([String])
 
     // The leader race
@@ -236,7 +237,7 @@ package enum Reason: Sendable, Hashable, Codable {
         case comparingTimelines = "comparing", waitingForCheckpointBeforeRewind = "waitingForCheckpoint",
             divergenceUnknown,
             reinitializingDiverged, reinitializingMissingWAL = "reinitializingWithoutLog",
-            reinitializingAfterFailedReplay
+            reinitializingAfterFailedReplay, restartingAfterBackupReplay
         case copyingSlots, taggedNoFailover = "notAllowedToLead", watchdogUnusable = "withoutWatchdog",
             releasedLockWatchdogUnusable = "releasedWithoutWatchdog", olderTimeline, tooFarBehind
         case primaryStillAlive, peerIsAhead, peerHasPriority, peerIsInPreferredSite, notPromotingInMaintenanceMode =

@@ -21,6 +21,7 @@ enum LockHolderRules {
                 guard situation.isPrimary, let why = situation.watchdogProblem else { return nil }
                 return .act(.startJob(.demote(.immediate)), because: .demotedWithoutWatchdog(why))
             },
+            StalledReplicaRules.restartAfterReplay,
             Rule(
                 "login-refused",
                 """

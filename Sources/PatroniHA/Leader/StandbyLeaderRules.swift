@@ -83,6 +83,7 @@ enum StandbyLeaderRules {
                 return .act(
                     .startJob(.follow(target, restart: state.requiresRestart)), because: .changingUpstream(target))
             },
+            StalledReplicaRules.restartAfterReplay,
             Rule(
                 "streams",
                 """

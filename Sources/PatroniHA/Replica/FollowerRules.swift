@@ -80,6 +80,7 @@ enum FollowerRules {
                 return situation.isPaused && state.requiresRestart
                     ? nil : .act(.startJob(job), because: .changingUpstream(desiredUpstream(situation)))
             },
+            StalledReplicaRules.restartAfterReplay,
             Rule(
                 "copy-slots",
                 """

@@ -17,6 +17,20 @@ enum StalledReplicaRules {
         return reinitialize(situation, because: .reinitializingAfterFailedReplay(why))
     }
 
+    /// It also applies to a leader, because a replica that has received the WAL can be promoted before it has replayed it.
+    static let restartAfterReplay = Rule(
+        "restart-after-replay",
+        """
+        If a member that was rebuilt from a backup has replayed the WAL since then, the agent restarts PostgreSQL, which \
+        has been listening on a temporary port so that no client could read old rows.
+        """
+    ) { situation in
+        guard situation.observation.needsRestartAfterBackupReplay == true,
+            situation.isPrimary || !situation.holdsLeaderLock || situation.isStandbyCluster
+        else { return nil }
+        return .act(.startJob(.restart(startTimeout: nil)), because: .restartingAfterBackupReplay)
+    }
+
     private static let cloneWithoutWAL = Rule(
         "clone-without-log",
         """

@@ -76,7 +76,8 @@ final class ObservationBuilder {
         observation.site = config.local.site
         observation.streamingObstacle = walReceiver.streamingObstacle
         observation.backupReplayFailure = server.backupReplay?.failure
-        observation.backupReplayTarget = server.backupReplay?.target
+        observation.backupReplayTarget = server.backupReplay.flatMap { $0.needsRestart ? nil : $0.target }
+        observation.needsRestartAfterBackupReplay = server.backupReplay?.needsRestart == true ? true : nil
         observation.failedUpstream = cascade.failedUpstream
         observation.watchdogProblem = leaseGuard.stepDownReason
         observation.sealedFailover = seals.snapshotForRules

@@ -70,12 +70,14 @@ package struct ServerObservation: Sendable {
     }
 }
 
-/// A replica that was restored from a backup, and has not yet replayed the WAL up to the start of its rebuild.
+/// A replica that was restored from a backup, and accepts no clients until it has replayed the WAL up to the start of its rebuild.
 package struct BackupReplayStatus: Sendable, Hashable {
     /// The leader's LSN at the start of the rebuild.
     package var target: LSN
     /// Why the replica cannot reach the target.
     package var failure: String?
+    /// Whether the server has reached the target, and only has to be restarted on its configured port.
+    package var needsRestart = false
 
     package init(target: LSN, failure: String? = nil) { (self.target, self.failure) = (target, failure) }
 }

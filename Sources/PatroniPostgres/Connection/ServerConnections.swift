@@ -20,8 +20,8 @@ package final class ServerConnections {
     /// The connection for statements that can take longer than a status query.
     private var cachedMaintenanceConnection: SQLConnection?
     private let maintenanceLogin: BackgroundLogin
-    /// The address on which the running server still listens after the configured address has changed, or nil if the
-    /// two match (CFG-283).
+    /// The address on which the running server listens, or nil if that is the configured one. They differ after a change of the
+    /// settings (CFG-283), and during a ``BackupReplay``.
     private(set) var runningAddress: ListenSettings?
 
     init(instance: LocalInstance, time: any TimeSource) {

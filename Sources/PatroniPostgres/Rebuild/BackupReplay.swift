@@ -7,6 +7,8 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
+/// PostgreSQL accepts connections long before it has caught up, so it listens on a temporary port until then. Clients that list
+/// several hosts try the next one after a refused connection, but not after a rejection by `pg_hba.conf`.
 @PostgresActor
 package final class BackupReplay {
     /// The number of times that PostgreSQL can exit at the same position. Fewer exits can have a passing cause.
@@ -14,12 +16,14 @@ package final class BackupReplay {
 
     private let instance: LocalInstance
     private let tracker: PostmasterTracker
+    private let connections: ServerConnections
     private let changes: AsyncStream<Void>.Continuation
     private let time: any TimeSource
     private let log: Logger
 
     private var target: ReplayTarget?
     private var hasReadTarget = false
+    private var isTargetReached = false
     private var failure: String?
     private var exits: (position: LSN?, times: Set<Moment>) = (nil, [])
     private var isCycleScheduled = false
@@ -27,10 +31,26 @@ package final class BackupReplay {
     package private(set) var failedTarget: ReplayTarget?
 
     init(
-        instance: LocalInstance, tracker: PostmasterTracker, changes: AsyncStream<Void>.Continuation,
-        time: any TimeSource,
-        log: Logger
-    ) { (self.instance, self.tracker, self.changes, self.time, self.log) = (instance, tracker, changes, time, log) }
+        instance: LocalInstance, tracker: PostmasterTracker, connections: ServerConnections,
+        changes: AsyncStream<Void>.Continuation,
+        time: any TimeSource, log: Logger
+    ) {
+        (self.instance, self.tracker, self.connections) = (instance, tracker, connections)
+        (self.changes, self.time, self.log) = (changes, time, log)
+    }
+
+    /// Call it before each start. Returns the port to use instead of the configured one, if the replay is incomplete.
+    func prepareStart(asPrimary: Bool) async throws(JobFailure) -> Int? {
+        let data = instance.settings.dataDirectory
+        guard let stored = await offPool({ ReplayTarget(storedIn: data) }) else { return nil }
+        if asPrimary || isTargetReached && stored == target {
+            await complete(by: .distantFuture)
+            return nil
+        }
+        guard let port = SystemInfo.freePort() else { throw JobFailure("could not find an unused TCP port") }
+        log.info("PostgreSQL listens on port \(port) until it has replayed the WAL since the backup")
+        return Int(port)
+    }
 
     /// Has no effect unless a backup is being replayed.
     package func recordFailure(_ reason: String) {
@@ -50,29 +70,37 @@ package final class BackupReplay {
             setTarget(observation.directory == .empty ? nil : stored)
         }
         guard let target else { return observation }
-        if target.isReached(in: observation) {
-            setTarget(nil)
-            if !observation.status.isPrimary { log.info("the rebuild from the backup is complete") }
-            await offPool(by: deadline, time: time) { () -> Void in
-                try? DurableFile.remove(AgentFile.replayTarget.path(in: data))
-            }
+        if target.isReached(in: observation) { (isTargetReached, failure) = (true, nil) }
+        if isTargetReached, observation.status == .stopped || connections.settings.port == instance.settings.port {
+            await complete(by: deadline)
             return observation
         }
         countExit(in: observation)
         var observation = observation
         observation.backupReplay = BackupReplayStatus(target: target.end, failure: failure)
-        guard failure == nil else { return observation }
+        observation.backupReplay?.needsRestart = isTargetReached
+        guard failure == nil, !observation.status.isPrimary else { return observation }
         scheduleCycle()
         if observation.diagnosticConditions.rebuild == nil {
             let done = target.start.lag(behind: observation.status.running?.standby?.replayed ?? target.start).bytes
             let total = max(1, target.start.lag(behind: target.end).bytes)
-            observation.diagnosticConditions.rebuild = RebuildProgress(.replay, percentage: Int(done * 100 / total))
+            observation.diagnosticConditions.rebuild = RebuildProgress(
+                .replay, percentage: Int(min(done, total) * 100 / total))
         }
         return observation
     }
 
+    private func complete(by deadline: Moment) async {
+        let file = AgentFile.replayTarget.path(in: instance.settings.dataDirectory)
+        guard await offPool(by: deadline, time: time, { (try? DurableFile.remove(file)) != nil }) == true else {
+            return
+        }
+        if target != nil { log.info("the rebuild from the backup is complete") }
+        setTarget(nil)
+    }
+
     private func setTarget(_ new: ReplayTarget?) {
-        if new != target { (target, failure, exits) = (new, nil, (nil, [])) }
+        if new != target { (target, isTargetReached, failure, exits) = (new, false, nil, (nil, [])) }
     }
 
     private func countExit(in observation: ServerObservation) {

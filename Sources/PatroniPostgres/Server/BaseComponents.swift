@@ -48,7 +48,8 @@ package struct BaseComponents {
         connections = ServerConnections(instance: instance, time: time)
         consumerDrain = ConsumerDrain(connections: connections, time: time, log: logger)
         backupReplay = BackupReplay(
-            instance: instance, tracker: tracker, changes: cycleTrigger, time: time, log: logger)
+            instance: instance, tracker: tracker, connections: connections, changes: cycleTrigger, time: time,
+            log: logger)
         snapshotWait = SnapshotWaitProbe(instance: instance, time: time)
         liveness = LivenessMonitor(time: time)
         writer = ConfigurationWriter(instance: instance, tracker: tracker, time: time, log: logger)

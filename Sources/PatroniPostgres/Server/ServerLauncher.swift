@@ -23,6 +23,7 @@ struct ServerLauncher {
     private let shutdown: ShutdownSupervisor
     private let virtualIP: VirtualIPGuard?
     private let snapshotWait: SnapshotWaitProbe
+    private let backupReplay: BackupReplay
 
     init(
         _ base: BaseComponents, configuration: ConfigurationManager, restarts: PendingRestartTracker,
@@ -41,6 +42,7 @@ struct ServerLauncher {
         shutdown = ShutdownSupervisor(base)
         virtualIP = base.virtualIP
         snapshotWait = base.snapshotWait
+        backupReplay = base.backupReplay
     }
 
     /// Determines the configuration for `role` and launches the server with it.
@@ -92,8 +94,15 @@ struct ServerLauncher {
         timeout: Duration
     ) async throws(JobFailure) {
         restarts.replace(with: pending)
-        await connections.reconfigure(runningAddress: nil)
-        let parameters = desired.parameters
+        let asPrimary = desired.recovery == nil
+        var parameters = desired.parameters
+        var address: ListenSettings?
+        if let port = try await backupReplay.prepareStart(asPrimary: asPrimary) {
+            address = server.settings.listenSettings
+            address?.port = port
+            parameters["port"] = String(port)
+        }
+        await connections.reconfigure(runningAddress: address)
         try await preparer.correctPermissions()
         await preparer.removeEmptyLockFiles(socketDirectories: parameters["unix_socket_directories"])
         if desired.recovery != nil { await removeUnusedHistoryFiles(server) }
@@ -101,7 +110,6 @@ struct ServerLauncher {
         let launch = PostmasterLaunch(
             dataDirectory: instance.settings.dataDirectory, configurationFile: server.files.mainConfigurationFile,
             options: ServerParameters.commandLineOptions(parameters), reparentsToInit: true)
-        let asPrimary = desired.recovery == nil
         let previousLogList = await FailedStartDiagnoser.currentLogfilesStamp(in: launch.dataDirectory)
         if !asPrimary { await virtualIP?.releaseBeforeReplicaStart() }
         let started = try await tracker.spawn(launch, asPrimary: asPrimary)

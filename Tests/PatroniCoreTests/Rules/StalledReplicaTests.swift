@@ -43,6 +43,18 @@ import Testing
             "the replica is cloned if its data can be removed", startingWithoutWAL.settings(FollowingTests.mayRemove),
             memory: followsLeader, fires: "starting-up/clone-without-log", then: .begins(rebuild)),
         Row(
+            "a completed replay ends with a restart",
+            Observation.standby.with { $0.needsRestartAfterBackupReplay = true },
+            fires: "following/restart-after-replay", then: .begins(.restart(startTimeout: nil))),
+        Row(
+            "so does a promotion during the replay",
+            Observation.primary.with { $0.needsRestartAfterBackupReplay = true },
+            fires: "holding-the-lock/restart-after-replay",
+            then: .begins(.restart(startTimeout: nil))),
+        Row(
+            "an incomplete replay continues", Observation.standby.with { $0.backupReplayTarget = LSN(.max) },
+            fires: "following/streams", then: .settles(.following(leader: "alpha"))),
+        Row(
             "an unfinished rebuild is not promoted",
             Observation.standby.unlocked.with { $0.backupReplayTarget = LSN(.max) },
             world: { $0.peers = [.silent("alpha"), .silent("gamma")] }, fires: "leader-race/too-far-behind",

@@ -107,6 +107,10 @@ extension RuleState {
             "the standby leader streams from the remote", .standbyLeader, memory: leads,
             fires: "standby-leader/streams", then: .settles(.standbyLeading)),
         Row(
+            "a rebuild that began before the cluster was demoted ends with a restart",
+            Observation.standbyLeader.with { $0.needsRestartAfterBackupReplay = true }, memory: leads,
+            fires: "standby-leader/restart-after-replay", then: .begins(.restart(startTimeout: nil))),
+        Row(
             "a stream that ends before the replayed LSN does not rule out divergence",
             Observation.standbyLeader.with {
                 let progress = StandbyProgress(
