@@ -10,11 +10,14 @@ import Testing
 @testable import PatroniPostgres
 
 @Suite("Unreplayed WAL", .fewAtATime) struct UnreplayedWALTests {
-    @Test func `a restarted replica reports the end of its pg_wal`() async throws {
+    @Test(arguments: [false, true])
+    func `a restarted replica reports the end of its pg_wal`(keepsPostmaster: Bool) async throws {
         try await withServer { server in
             let postmaster = try await server.start()
             let replica = try await TestServer(standbyOf: server)
-            do { try await restartWithBacklog(replica, of: server, postmaster) } catch { Issue.record(error) }
+            do { try await restartWithBacklog(replica, of: server, postmaster, keepsPostmaster) } catch {
+                Issue.record(error)
+            }
             await replica.remove()
         }
     }
@@ -41,12 +44,21 @@ import Testing
         }
     }
 
-    private func restartWithBacklog(_ replica: TestServer, of server: TestServer, _ primary: Postmaster) async throws {
+    private func restartWithBacklog(
+        _ replica: TestServer, of server: TestServer, _ primary: Postmaster, _ keepsPostmaster: Bool
+    ) async throws {
         let delay = [(name: "recovery_min_apply_delay", value: "1h")]
         let first = try await replica.start(delay)
         let (onPrimary, onReplica) = (
             ServerInspector(server.settings, .heartbeat), ServerInspector(replica.settings, .heartbeat)
         )
+        // The agent scans pg_wal at every start, before the WAL receiver runs.
+        let scanner = UnreplayedWALScanner(dataDirectory: FilePath(replica.data), time: time)
+        var starting = try await onReplica.queryRunningServer(by: soon())
+        var progress = try #require(starting.standby)
+        progress.received = nil
+        starting.recovery = .standby(progress)
+        _ = await scanner.addingEndOfLocalWAL(to: .running(starting), by: soon())
         for sql in ["CREATE TABLE public.t (n int)", "SELECT pg_switch_wal()", "INSERT INTO public.t VALUES (1)"] {
             _ = try await onPrimary.query(sql, by: soon())
         }
@@ -55,14 +67,19 @@ import Testing
             try await onReplica.queryRunningServer(by: soon()).standby?.received ?? .zero >= committed
         }
         _ = await primary.stop(.immediate, by: soon())
-        _ = await first.stop(.immediate, by: soon())
-        _ = try await replica.start(delay)
+        if keepsPostmaster {
+            kill(try #require(await first.children().first(where: \.isCheckpointer)).pid, SIGKILL)
+        } else {
+            _ = await first.stop(.immediate, by: soon())
+            _ = try await replica.start(delay)
+        }
 
+        try await eventually("the replica has restarted") {
+            (try? await onReplica.queryRunningServer(by: soon())).map { $0.standby?.received == nil } ?? false
+        }
         let reported = try await onReplica.queryRunningServer(by: soon())
-        #expect(reported.standby?.received == nil)
         #expect(reported.position < committed)
-        let status = await UnreplayedWALScanner(dataDirectory: FilePath(replica.data), time: time).addingEndOfLocalWAL(
-            to: .running(reported), by: soon())
+        let status = await scanner.addingEndOfLocalWAL(to: .running(reported), by: soon())
         let position = try #require(status.running?.position)
         #expect(position >= committed)
 

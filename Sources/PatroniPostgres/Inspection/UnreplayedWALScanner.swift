@@ -8,14 +8,16 @@ import SystemPackage
 
 /// Scans `pg_wal` to find how much WAL a restarted replica has. PostgreSQL reports no received LSN until it has
 /// replayed everything in `pg_wal` and started its WAL receiver. The end of the WAL on disk does not move during that
-/// time, so one scan per postmaster is enough.
+/// time, so one scan per recovery is enough.
 actor UnreplayedWALScanner {
+    private let dataDirectory: FilePath
     private let directory: FilePath
     private let time: any TimeSource
-    private var scan: (postmasterStart: WallTime?, last: PendingValue<LastWALRecord?>)?
+    private var scan: (sharedMemory: String?, last: PendingValue<LastWALRecord?>)?
     private var receivedWAL: (end: LSN, postmasterStart: WallTime?, last: PendingValue<LastWALRecord?>?)?
 
     init(dataDirectory: FilePath, time: any TimeSource) {
+        self.dataDirectory = dataDirectory
         directory = dataDirectory.appending("pg_wal")
         self.time = time
     }
@@ -28,9 +30,8 @@ actor UnreplayedWALScanner {
             return status
         }
         if progress.received == nil || server.loginRefusal != nil && !progress.isStreaming {
-            let pending = await startOrReuseScan(
-                from: progress.position, on: timeline, postmasterStart: server.postmasterStartTime)
-            guard let found = await pending.value(by: deadline, time: time) else { return .starting }
+            let pending = await startOrReuseScan(from: progress.position, on: timeline, by: deadline)
+            guard let found = await pending?.value(by: deadline, time: time) else { return .starting }
             guard let last = found, last.end >= progress.position,
                 last.end > progress.replayed || last.timeline > timeline
             else { return status }
@@ -45,16 +46,22 @@ actor UnreplayedWALScanner {
         return .running(server)
     }
 
-    private func startOrReuseScan(from position: LSN, on timeline: Timeline, postmasterStart: WallTime?)
-        -> PendingValue<LastWALRecord?>
+    /// Returns nil if the disk does not respond.
+    private func startOrReuseScan(from position: LSN, on timeline: Timeline, by deadline: Moment) async
+        -> PendingValue<LastWALRecord?>?
     {
-        // Reuse the previous scan if it is for the same postmaster. If the postmaster's start time is unknown, reuse
-        // only a scan that is still running, because a completed scan might be for an earlier postmaster.
-        if let scan, scan.postmasterStart == postmasterStart, postmasterStart != nil || scan.last.resolvedValue == nil {
+        // A slow query can have used up the deadline, which must not make a running replica appear to be starting.
+        let sharedMemory = await offPool(by: max(deadline, time.now + .milliseconds(500)), time: time) {
+            [dataDirectory] in
+            PostmasterFile.readSharedMemoryIdentity(dataDirectory)
+        }
+        guard let sharedMemory else { return nil }
+        // Without that identity, a completed scan might be from an earlier recovery.
+        if let scan, scan.sharedMemory == sharedMemory, sharedMemory != nil || scan.last.resolvedValue == nil {
             return scan.last
         }
         let last = PendingValue<LastWALRecord?>()
-        scan = (postmasterStart, last)
+        scan = (sharedMemory, last)
         Task { [directory] in
             last.resolve(await offPool { Self.findLastRecord(in: directory, from: position, on: timeline) })
         }

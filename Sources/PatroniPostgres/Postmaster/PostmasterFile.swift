@@ -41,6 +41,14 @@ package struct PostmasterFile: Sendable, Hashable {
         (try? readIfPresent(dataDirectory)) ?? nil
     }
 
+    /// Returns a value that identifies the server's shared memory, or nil if the file is missing or unreadable. After the crash of
+    /// one process, the same postmaster begins a new recovery with new shared memory. This call blocks.
+    static func readSharedMemoryIdentity(_ dataDirectory: FilePath) -> String? {
+        let text = try? FileReading.text(dataDirectory.appending("postmaster.pid"), limit: 8192)
+        // The seventh line has the segment's ID, and the following one the status.
+        return text?.split(separator: "\n", omittingEmptySubsequences: false).prefix(7).joined(separator: "\n")
+    }
+
     /// Returns nil if the file is missing or still empty, and throws if it is unreadable. This call blocks.
     static func readIfPresent(_ dataDirectory: FilePath) throws(FileError) -> PostmasterFile? {
         do throws(FileError) {

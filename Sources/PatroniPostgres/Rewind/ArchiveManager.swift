@@ -104,10 +104,9 @@ final class ArchiveManager {
         guard let command = server.restoreCommand else { return true }
         // The first timeline has no history file, so the command copies nothing.
         let line = ArchiveCommand.expand(command, path: AgentFile.archivedHistory.rawValue, file: "00000001.history")
-        _ = try? await instance.binaries.runArchiveCommand(
-            line, in: server.files.dataDirectory,
-            by: deadline)
-        return time.now < deadline
+        let result = try? await instance.binaries.runArchiveCommand(line, in: server.files.dataDirectory, by: deadline)
+        // PostgreSQL exits after any other result.
+        return if case .exited(...125)? = result?.termination { true } else { false }
     }
 
     func switchWALSegment(by deadline: Moment) async {

@@ -57,6 +57,7 @@ final class PromotionManager {
         try await formerPrimary.prepareForPromotion()
         // The primary's parameters and access rules must be in effect before the first write.
         await configuration.changeRole(isPrimary: true)
+        let sharedMemory = await readSharedMemoryIdentity()
         let hasReplacedRestoreCommand: Bool
         do throws(JobFailure) {
             hasReplacedRestoreCommand = try await limitArchiveAccess(for: claim)
@@ -77,7 +78,7 @@ final class PromotionManager {
         }
         // Wait for the promotion in a separate task, so that cancelling the job does not interrupt the wait. A
         // promotion request cannot be withdrawn, so its result is needed in any case.
-        let isPrimary = await Task { await waitForPromotion(of: postmaster, by: deadline) }.value
+        let isPrimary = await Task { await waitForPromotion(of: postmaster, in: sharedMemory, by: deadline) }.value
         try await shutdown.stopPrimaryIfLeaseExpiredOrCancelled(postmaster, acceptsWrites: isPrimary)
         hasExitedDuringPromotion = !isPrimary && postmaster.hasExited
         if isPrimary {
@@ -92,10 +93,11 @@ final class PromotionManager {
         // The job is cancelled if the agent exits in maintenance mode. In that case, leave PostgreSQL running to
         // complete the promotion by itself.
         if JobToken.current.isCancelled { throw JobFailure("cancelled while waiting for the promotion to complete") }
+        let problem = time.now < deadline ? "a server process crashed during the promotion" : "the promotion timed out"
         // The server must be stopped, because the promotion could complete after another member has become the leader.
         try await shutdown.shutDown(
             postmaster, .immediate, by: time.now + ShutdownSupervisor.latePrimaryShutdownTimeout)
-        throw JobFailure("the promotion timed out, and PostgreSQL was stopped")
+        throw JobFailure("\(problem), and PostgreSQL was stopped")
     }
 
     /// Keeps PostgreSQL from reading files that it has in `pg_wal` from the archive, in the two cases in which that is
@@ -145,8 +147,11 @@ final class PromotionManager {
     }
 
     /// Returns whether the server accepts writes by `deadline`. The startup process is signalled repeatedly, because it
-    /// can otherwise miss the promotion request for five seconds.
-    private func waitForPromotion(of postmaster: Postmaster, by deadline: Moment) async -> Bool {
+    /// can otherwise miss the promotion request for five seconds. The wait ends early if `sharedMemory` is replaced, because the
+    /// recovery after a crash has no such request.
+    private func waitForPromotion(of postmaster: Postmaster, in sharedMemory: String?, by deadline: Moment) async
+        -> Bool
+    {
         let start = time.now
         var nextSignal = start + .milliseconds(100)
         while time.now < deadline, !postmaster.hasExited {
@@ -156,6 +161,7 @@ final class PromotionManager {
             }
             if JobToken.current.isCancelled { return false }
             if time.now > nextSignal {
+                if let sharedMemory, await readSharedMemoryIdentity() ?? sharedMemory != sharedMemory { return false }
                 try? postmaster.wakeStartupProcess()
                 // PostgreSQL replays all WAL first, and would wait for max_standby_streaming_delay, which can be unlimited.
                 await RecoveryConflict.terminateSessions(
@@ -166,6 +172,12 @@ final class PromotionManager {
             await time.sleep(until: time.now + .milliseconds(5))
         }
         return false
+    }
+
+    private func readSharedMemoryIdentity() async -> String? {
+        let data = instance.settings.dataDirectory
+        return await offPool(by: time.now + .seconds(1), time: time) { PostmasterFile.readSharedMemoryIdentity(data) }
+            ?? nil
     }
 
     /// Returns whether PostgreSQL has become a primary. If it rejects the agent's login, the result comes from
