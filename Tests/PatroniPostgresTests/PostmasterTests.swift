@@ -43,9 +43,28 @@ import Testing
             await postmaster.suspend()
             #expect(await !postmaster.resume(before: SystemClock().now))
             #expect(ProcessTable.entry(postmaster.pid)?.isSuspended == true)
-            #expect(!ProcessTable.children(of: postmaster.pid).contains { !$0.isSuspended })
+            #expect(await postmaster.children().allSatisfy { $0.isSuspended || $0.title.contains("walwriter") })
+            #expect(await !postmaster.hasUnsuspendedProcesses())
             #expect(await postmaster.resume(before: soon()))
             #expect(await postmaster.isReady(by: soon()))
+        }
+    }
+
+    @Test func `an asynchronous commit survives a kill after a suspension`() async throws {
+        try await withServer { server in
+            let postmaster = try await server.start([("synchronous_commit", "off"), ("wal_writer_delay", "500ms")])
+            let inspector = ServerInspector(server.settings, .heartbeat)
+            _ = try await inspector.query("CREATE TABLE public.t AS SELECT 1 AS n", by: soon())
+            let committed = try await inspector.query("SELECT pg_current_wal_insert_lsn() AS lsn", by: soon()).first?
+                .lsn("lsn")
+            await postmaster.suspend()
+            let checkpoint = try #require(await server.control.read(by: soon()).checkpoint)
+            try await eventually("the commit is on disk", within: .seconds(20)) {
+                UnreplayedWALScanner.findEnd(in: FilePath(server.data + "/pg_wal"), from: checkpoint, on: Timeline(1))
+                    ?? .zero
+                    >= committed ?? LSN(.max)
+            }
+            #expect(await postmaster.resume(before: soon()))
         }
     }
 

@@ -7,17 +7,23 @@ import PatroniSupport
 /// Suspending PostgreSQL sends SIGSTOP to its processes and also blocks their file writes. The write block is needed
 /// because any program of the same user can undo SIGSTOP. A process resumed that way cannot write WAL, so PostgreSQL
 /// crashes instead of committing.
+///
+/// The WAL writer is resumed at once. It acknowledges nothing, and flushes the commits that were made with
+/// `synchronous_commit = off`, which a kill at the end of the suspension would otherwise lose.
 extension Postmaster {
     private static let signalAttempts = 20
 
     /// Whether the server has been suspended, either by this agent process or by a previous one.
     var isSuspended: Bool { process.areFileWritesBlocked }
 
-    /// Returns whether any process of the server is not suspended.
+    /// Returns whether any process other than the WAL writer is not suspended.
     func hasUnsuspendedProcesses() async -> Bool {
         let pid = pid
         return await offPool { () -> Bool in
-            ProcessTable.all().contains { ($0.pid == pid || $0.parentPID == pid) && $0.isAlive && !$0.isSuspended }
+            ProcessTable.all().contains {
+                ($0.pid == pid || $0.parentPID == pid) && $0.isAlive && !$0.isSuspended
+                    && !ServerProcess($0).isWALWriter
+            }
         }
     }
 
@@ -67,6 +73,13 @@ extension Postmaster {
             // might be performing a write that must not fail.
             let entries = [ProcessTable.entry(process.pid)].compactMap(\.self) + ProcessTable.children(of: process.pid)
             for entry in entries where entry.isSuspended { ProcessHandle(pid: entry.pid)?.setFileWritesBlocked(true) }
+        }
+        // Reading a title can wait for a process that is blocked on its storage.
+        await offPool(by: time.now + .milliseconds(200), time: time) { () -> Void in
+            let writer = ProcessTable.children(of: process.pid).first { ServerProcess($0).isWALWriter }
+            guard let handle = writer.flatMap({ ProcessHandle(pid: $0.pid) }) else { return }
+            handle.setFileWritesBlocked(false)
+            _ = try? handle.send(SIGCONT)
         }
     }
 

@@ -29,6 +29,7 @@ struct ServerProcess: Sendable, Hashable {
 
     var isWALReceiver: Bool { isBackgroundProcess("walreceiver") }
     var isCheckpointer: Bool { isBackgroundProcess("checkpointer") }
+    var isWALWriter: Bool { isBackgroundProcess("walwriter") }
     var isArchiver: Bool { isBackgroundProcess("archiver") }
     var isStartupProcess: Bool { isBackgroundProcess("startup") }
     fileprivate var isWriter: Bool { ["walwriter", "background writer"].contains(where: isBackgroundProcess) }
@@ -112,15 +113,19 @@ extension [ServerProcess] {
     var relevantToShutdown: [ServerProcess] { filter { !$0.isIrrelevantToShutdown } }
 }
 
+extension ServerProcess {
+    /// Reads the title. This call blocks.
+    init(_ entry: ProcessEntry) {
+        self.init(
+            pid: entry.pid, title: ProcessTable.commandLine(of: entry.pid).first ?? "", isSuspended: entry.isSuspended)
+    }
+}
+
 extension Postmaster {
     func children() async -> [ServerProcess] {
         let pid = pid
         return await offPool { () -> [ServerProcess] in
-            ProcessTable.children(of: pid).map { child in
-                ServerProcess(
-                    pid: child.pid, title: ProcessTable.commandLine(of: child.pid).first ?? "",
-                    isSuspended: child.isSuspended)
-            }
+            ProcessTable.children(of: pid).map(ServerProcess.init)
         }
     }
 
