@@ -37,6 +37,23 @@ import Testing
         #expect(count == 1)
     }
 
+    /// Without strict mode, the promotion has removed the former leader from `/sync` by then.
+    @Test(arguments: [true, "quorum"] as [JSON], [8, 45])
+    func `the former leader of a pair is elected if its successor's server crashes before it opens`(
+        mode: JSON, pause: Int
+    ) async {
+        let count = await promotions(mode: mode, failingAt: .leaderLockReleased(1)) {
+            $0.members.removeLast()
+            $0.faults += [
+                PlannedFault(fault: .nodeFreeze(0), start: .seconds(60), duration: .seconds(pause)),
+                PlannedFault(fault: .longReplay(1, .seconds(3)), start: .seconds(60), duration: .seconds(60)),
+                PlannedFault(
+                    fault: .serverCrash(1), start: .seconds(60), duration: .seconds(1), trigger: .promotionSignalled(1)),
+            ]
+        }
+        #expect(count == 1)
+    }
+
     /// Beta leads after the switchover, and is the first to return from an outage of all nodes.
     @Test(arguments: [true, "quorum"] as [JSON])
     func `in strict mode, the others elect a leader if the leader has returned alone and failed again`(mode: JSON) async

@@ -61,9 +61,9 @@ package enum SealedFailoverObstacle: Sendable, Hashable, CustomStringConvertible
 }
 
 extension ClusterSettings {
-    /// How long one call of `restore_command` can take if a failover is to complete before the leader lock expires.
-    /// PostgreSQL calls it about six times in a promotion, and the replicas call it before they follow the new primary.
-    package var archiveProbeTimeout: Duration { ttl / 10 }
+    /// How long one call of `restore_command` can take if a failover is to complete well before the leader lock expires.
+    /// PostgreSQL calls it about six times in a promotion, and as often again before a replica confirms the first commit.
+    package var archiveProbeTimeout: Duration { ttl / 30 }
 }
 
 extension Cluster {

@@ -29,7 +29,8 @@ struct OperationLayer {
             postmaster: ports.server.postmaster, replication: ports.server.replication, slots: ports.server.slots,
             callbacks: ports.callbacks, time: ports.time)
         promoter = Promoter(
-            config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
+            config: state.config, cluster: state.cluster, postgres: state.postgres,
+            postgresObserver: services.postgresObserver, ruleState: state.ruleState,
             jobs: state.jobs, lease: state.lease, leaseKeeper: leadership.leaseKeeper,
             takeoverLists: state.takeoverLists, heartbeats: leadership.heartbeats,
             syncReplication: leadership.syncReplication, syncPlanner: state.syncPlanner,

@@ -2,6 +2,7 @@
 
 import Logging
 import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniHA
 import PatroniPlatform
 import PatroniPorts
@@ -111,15 +112,15 @@ final class LeaderMonitor {
         }
     }
 
-    /// With a slow archive, a promotion would outlast the leader lock. The leader then gets that time to return.
+    /// With such an archive, a promotion would fail or take about as long as the leader lock lasts. The leader then gets that time to return.
     private func recordArchiveProbe(isResponsive: Bool, leader: MemberName) {
         if isResponsive {
             detector.recordProbe(isServerAlive: false, at: now)
         } else if isArchiveResponsive == nil {
             log.warning(
                 """
-                leader "\(leader)" is not responding, but sealed failover is not used: restore_command takes longer than \
-                a tenth of ttl, and would delay the promotion until after the leader lock has expired
+                leader "\(leader)" is not responding, but sealed failover is not used: restore_command fails with an error \
+                that would stop PostgreSQL, or takes longer than \(settings.archiveProbeTimeout.preciseDescription)
                 """)
         }
         isArchiveResponsive = isResponsive

@@ -17,6 +17,7 @@ final class Promoter {
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
     private let postgres: PostgresStateCache
+    private let postgresObserver: PostgresObserver
     private let ruleState: RuleStateHolder
     private let jobs: JobStatus
     private let lease: LeaseStatus
@@ -40,9 +41,12 @@ final class Promoter {
 
     /// The last reservation, until PostgreSQL has been signalled. A retry repeats it, so that no ID is skipped.
     private var unusedReservation: TimelineIDReservation?
+    /// Whether PostgreSQL had to be stopped in the last promotion that has reached it.
+    private var hasFailedBefore = false
 
     init(
-        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache,
+        postgresObserver: PostgresObserver, ruleState: RuleStateHolder,
         jobs: JobStatus, lease: LeaseStatus, leaseKeeper: LeaseKeeper, takeoverLists: TakeoverLists,
         heartbeats: HeartbeatService, syncReplication: SyncReplicationManager, syncPlanner: SyncPlanner,
         upgradePlan: ReplacementPlanClient<MajorUpgrade>, restorePlan: ReplacementPlanClient<ClusterRestore>,
@@ -55,6 +59,7 @@ final class Promoter {
         self.config = config
         self.cluster = cluster
         self.postgres = postgres
+        self.postgresObserver = postgresObserver
         self.ruleState = ruleState
         self.jobs = jobs
         self.lease = lease
@@ -85,19 +90,24 @@ final class Promoter {
         var record = PromotionRecord(at: now, time.wallTime)
         var promotion = Promotion()
         var hasStoppedServer = false
+        let race = lease.current.raceSnapshot
+        var timeline: Timeline?
         while true {
             let step = promotion.nextStep()
             if case .finished(let result) = step {
                 flightRecord.record(.promotion(record))
                 switch result {
-                case .succeeded: return .succeeded
+                case .succeeded:
+                    hasFailedBefore = false
+                    return .succeeded
                 case .postponed(let reason):
                     log.warning("Postponing promotion because \(reason)")
                     return .cancelled
-                // A failure starts the backoff. A stopped server needs none, because the other members hold their
-                // election while it restarts, and this member might be the only one that can lead.
-                case .failed where hasStoppedServer: return .cancelled
-                case .failed(let reason): throw JobFailure(reason)
+                case .failed(let reason):
+                    // A failure starts the backoff. A stopped server gets a second attempt first, because this member might
+                    // be the only one that can lead.
+                    if hasStoppedServer, !exchange(&hasFailedBefore, with: true) { return .cancelled }
+                    throw JobFailure(reason)
                 }
             }
             let start = now
@@ -107,7 +117,31 @@ final class Promoter {
                 if let refusal { Promotion.Event.leaseExpiredOrJobCancelled(refusal) } else { await execute(step) }
             record.append(PromotionRecord.Step(step, event, began: start, took: now - start))
             promotion.record(event)
-            if case .serverStopped = event { hasStoppedServer = true }
+            if case .timelineIDReserved(let claim) = event { timeline = claim.newTimeline }
+            if case .serverStopped = event {
+                hasStoppedServer = true
+                if let timeline, let previous = race?.syncWrittenInSealedFailover ?? race?.syncAtRace {
+                    await restoreSyncKey(to: previous, unlessServerHasReached: timeline)
+                }
+            }
+        }
+    }
+
+    /// Without strict mode, the promotion can have left this member alone in `/sync`, so that no other could be elected. The
+    /// previous value is still true if PostgreSQL has never accepted writes, because it records its new timeline first.
+    private func restoreSyncKey(
+        to previous: SyncState, unlessServerHasReached timeline: Timeline, isolation: isolated any Actor = #isolation
+    ) async {
+        let server = await postgresObserver.query(startedAt: now)
+        guard server.status == .stopped, case .initialized(let control) = server.directory,
+            [.inArchiveRecovery, .shutDownInRecovery].contains(control.state),
+            control.newestTimeline ?? timeline < timeline,
+            let state = try? await dcs.readLatestCluster(by: lease.dcsRequestDeadline()),
+            state.leaderName == me, state.sync.leader == me, state.sync.includingFallback.standbys.isEmpty,
+            !previous.includingFallback.standbys.isEmpty, !JobToken.current.isCancelled
+        else { return }
+        if await syncReplication.writeSyncKey(previous.unversioned, ifVersion: state.sync.version).isWritten {
+            log.info("restored the /sync key, because PostgreSQL stopped before it accepted writes")
         }
     }
 
@@ -124,7 +158,7 @@ final class Promoter {
         case .promote(let claim): return await promoteServer(claim)
         case .stopServer:
             do throws(JobFailure) { try await postmaster.stop(.immediate, by: now + Timeouts.immediateStop) } catch {
-                log.error("could not stop PostgreSQL after the promotion timed out: \(error)")
+                log.error("could not stop PostgreSQL after the failed promotion: \(error)")
                 return .serverNotStopped(error.explanation)
             }
             return .serverStopped
