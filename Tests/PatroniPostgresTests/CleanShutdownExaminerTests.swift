@@ -48,9 +48,9 @@ import Testing
             member.takeOwnership(of: ["../space"])
             try await member.value("CREATE TABLESPACE space LOCATION '\(location)'")
             try await member.value("CREATE TABLE logged (n int) TABLESPACE space")
-            #expect(!UnloggedRelations.mightExist(in: data))
+            #expect(!DatabaseDirectories.mightHaveUnloggedRelations(in: data))
             try await member.value("CREATE UNLOGGED TABLE t (n int) TABLESPACE space")
-            #expect(UnloggedRelations.mightExist(in: data))
+            #expect(DatabaseDirectories.mightHaveUnloggedRelations(in: data))
         }
     }
 }

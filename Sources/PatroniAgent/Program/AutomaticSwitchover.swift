@@ -108,7 +108,7 @@ struct AutomaticSwitchover: Sendable {
         let reserve = WALReserve(settings)
         guard await offPool({ reserve.isReleaseDue }) else { return nil }
         // A switchover empties unlogged tables, whereas the space might return in time.
-        if await offPool({ UnloggedRelations.mightExist(in: settings.dataDirectory) }) { return nil }
+        if await offPool({ DatabaseDirectories.mightHaveUnloggedRelations(in: settings.dataDirectory) }) { return nil }
         guard let cluster = snapshot.cluster, let end = await backend.readPostgresStatus().status?.running?.position
         else { return nil }
         await time.sleep(until: time.now + .milliseconds(200))

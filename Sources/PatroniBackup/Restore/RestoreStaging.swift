@@ -73,7 +73,7 @@ struct RestoreStaging: Sendable {
         let source = plan.request.target == nil ? previous : nil
         let found = await offPool {
             [source, layout.dataDirectory].compactMap(\.self).filter(FileReading.exists).first(
-                where: UnloggedRelations.mightExist)
+                where: DatabaseDirectories.mightHaveUnloggedRelations)
         }
         guard let found else { return nil }
         return found == source

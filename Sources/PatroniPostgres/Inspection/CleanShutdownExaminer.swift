@@ -22,7 +22,7 @@ final class CleanShutdownExaminer {
             let (result, data) = (PendingValue<Bool>(), instance.settings.dataDirectory)
             examination = (control.checkpoint, result)
             Task {
-                let isWorthwhile = await offPool { UnloggedRelations.mightExist(in: data) }
+                let isWorthwhile = await offPool { DatabaseDirectories.mightHaveUnloggedRelations(in: data) }
                 result.resolve(isWorthwhile ? await archiveLacksLaterWAL(than: control) : false)
             }
         }

@@ -155,13 +155,13 @@ package struct Rewind: Sendable {
 
     /// Runs crash recovery without connections or archiving (HA-077). It writes WAL, so it is only for a server that will be
     /// rewound, or cannot start as a standby. The server must be stopped. Returns an error message, or nil on success.
-    func recoverInSingleUserMode(by deadline: Moment = .distantFuture) async -> String? {
+    func recoverInSingleUserMode(archivesFirst: Bool = true, by deadline: Moment = .distantFuture) async -> String? {
         let data = server.files.dataDirectory
         do { try await marker.requireCompleteData() } catch { return error.explanation }
         if await hasBackupLabel() {
             return "cannot run crash recovery in single-user mode: the data directory contains a backup_label file"
         }
-        await archivePendingWAL(by: deadline)
+        if archivesFirst { await archivePendingWAL(by: deadline) }
         await offlineArchiver.clearArchiveStatus()
         do throws(FileError) { try await ServerConfiguration(server).removeSignalFiles() } catch {
             return error.description
@@ -250,7 +250,9 @@ package struct Rewind: Sendable {
             return .failed(
                 "the server has not reached a consistent state, and lacks the WAL to reach one", isFinal: true)
         }
-        if await needsCrashRecovery(), let problem = await recoverInSingleUserMode(by: deadline) {
+        if await needsCrashRecovery(),
+            let problem = await recoverInSingleUserMode(archivesFirst: !isFirstRun, by: deadline)
+        {
             if JobToken.current.isCancelled || Task.isCancelled { return .cancelled }
             return await configurationError().map { .postponed($0) } ?? .failed(problem, isFinal: true)
         }
@@ -318,6 +320,14 @@ package struct Rewind: Sendable {
     }
 
     private func completeRewind() async -> RewindOutcome {
+        // That version's pg_rewind copies a database that only this server has dropped, but not its PG_VERSION.
+        if server.version < 140_000 {
+            do throws(FileError) {
+                try await offPool { () throws(FileError) in
+                    try DatabaseDirectories.restoreVersionFiles(in: server.files.dataDirectory)
+                }
+            } catch { return .failed(error.description, isFinal: false) }
+        }
         if server.settings.rewindOptions.contains(where: { $0.name == "no-sync" }) {
             do throws(FileError) { try await DataDirectorySync.run(for: server) } catch {
                 if JobToken.current.isCancelled { return .cancelled }

@@ -69,6 +69,7 @@ struct WALComparator {
 
     /// Compares samples of the WAL in `part` on the local server and the leader. A segment is also looked up under the
     /// IDs of each server's later timelines, because a new timeline starts with a copy of its parent's last segment.
+    /// The parent's own file remains incomplete on a replica that has restored that copy from the archive.
     func compare(
         _ part: TimelineRange, laterLocalTimelines: [Timeline], laterLeaderTimelines: [Timeline], by deadline: Moment
     ) async -> WALComparison {
@@ -80,24 +81,25 @@ struct WALComparator {
             var isEndEqual = false
             for range in WALRange.samples(from: part.begin, to: part.end, segmentSize: UInt64(size)) {
                 isEndEqual = false
-                guard
-                    let own = await readLocal(range, [part.timeline] + laterLocalTimelines, UInt64(size), by: deadline),
-                    own.contains(where: { $0 != 0 }),
+                // The leader's newest file is complete. On a replica, that file might still be arriving.
+                let copies = await readLocal(range, [part.timeline] + laterLocalTimelines, UInt64(size), by: deadline)
+                guard !copies.isEmpty,
                     let other = try await readRemote(
-                        range, [part.timeline] + laterLeaderTimelines, UInt64(size), by: deadline)
+                        range, laterLeaderTimelines.sorted(by: >) + [part.timeline], UInt64(size), by: deadline)
                 else { continue }
-                if own != other { return .different(at: range.start) }
+                if !copies.contains(other) { return .different(at: range.start) }
                 isEndEqual = true
             }
             return isEndEqual ? .equal : .unknown("the WAL of timeline \(part.timeline) is no longer available")
         } catch { return .unknown("\(error)") }
     }
 
-    /// Returns nil unless the range ends on a page of the current WAL. After a segment switch, the rest of a recycled file can
+    /// Returns the range from each file in which it ends on a page of the current WAL. After a segment switch, the rest of a recycled file can
     /// still contain old pages.
     private func readLocal(
         _ range: WALRange, _ timelines: [Timeline], _ segment: UInt64, by deadline: Moment
-    ) async -> [UInt8]? {
+    ) async -> [[UInt8]] {
+        var copies: [[UInt8]] = []
         for timeline in timelines {
             let path = walDirectory.appending(range.segmentFileName(on: timeline, segmentSize: segment))
             let read = await offPool(by: deadline) { () -> [UInt8]? in
@@ -109,12 +111,14 @@ struct WALComparator {
                 return try? FileReading.readRange(
                     of: path, from: range.offsetInSegment(segmentSize: segment), count: range.count)
             }
-            if let bytes = read ?? nil, bytes.count == range.count { return bytes }
+            if let bytes = read ?? nil, bytes.count == range.count, bytes.contains(where: { $0 != 0 }) {
+                copies.append(bytes)
+            }
         }
-        return nil
+        return copies
     }
 
-    /// Reads the range from the leader. Returns nil if no file contains all of it.
+    /// Reads the range from the first of the leader's files that has it. Returns nil if no file contains all of it.
     private func readRemote(
         _ range: WALRange, _ timelines: [Timeline], _ segment: UInt64, by deadline: Moment
     ) async throws(SQLError) -> [UInt8]? {

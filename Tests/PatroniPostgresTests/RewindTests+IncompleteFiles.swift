@@ -1,0 +1,57 @@
+// Comparisons and rewinds of real servers in which a file is incomplete or missing.
+
+import Glibc
+import PatroniClusterModel
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+import SystemPackage
+import TestSupport
+import Testing
+
+@testable import PatroniPostgres
+
+extension RewindTests {
+    /// A replica that crosses a timeline switch through the archive restores that segment from the new timeline.
+    @Test(arguments: [false, true])
+    func `an incomplete segment of the old timeline is no conflict`(isLocal: Bool) async throws {
+        try await withReplicatingPair { old, new in
+            try await old.value("INSERT INTO t VALUES (3)")
+            let received = try #require(await old.value("SELECT pg_current_wal_lsn()").flatMap { LSN($0) })
+            try await old.value("INSERT INTO t VALUES (2)")
+            try await new.catchUp(with: old)
+            let end = try #require(await old.value("SELECT pg_current_wal_flush_lsn()").flatMap { LSN($0) })
+            try await old.crash()
+            try await new.promote()
+            try await old.startFollowing(new)
+            try await old.catchUp(with: new)
+
+            let range = WALRange(start: received, count: 0)
+            let name = range.segmentFileName(on: Timeline(1), segmentSize: 16 << 20)
+            let file = (isLocal ? old : new).server.files.walDirectory.appending(name).string
+            try #require(truncate(file, off_t(range.offsetInSegment(segmentSize: 16 << 20))) == 0)
+            try #require(truncate(file, 16 << 20) == 0)
+            let comparison = await old.rewind.compareWAL(
+                of: TimelineRange(timeline: Timeline(1), begin: .zero, end: end), ours: [Timeline(2)],
+                theirs: [Timeline(2)], ServerAddress(new.endpoint), by: soon())
+            #expect(comparison == .equal)
+        }
+    }
+
+    /// The pg_rewind of PostgreSQL 13 copies no `PG_VERSION`.
+    @Test func `a rewind brings back a database that only the former primary has dropped`() async throws {
+        try await withReplicatingPair { old, new in
+            try await old.value("CREATE DATABASE shop")
+            let oid = try #require(await old.value("SELECT oid FROM pg_database WHERE datname = 'shop'"))
+            try await old.value("CHECKPOINT")
+            try await new.catchUp(with: old)
+            try await new.promote()
+            try await old.value("DROP DATABASE shop")
+            try await old.stop()
+            #expect(await old.rewind.run(from: ServerAddress(new.endpoint), by: soon(60)) == .rewound)
+            let version = try FileReading.text(old.server.files.dataDirectory.appending("base/\(oid)/PG_VERSION"))
+            #expect(version == "\(installedVersion / 10000)\n")
+        }
+    }
+}
