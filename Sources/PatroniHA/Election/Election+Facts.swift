@@ -58,9 +58,7 @@ extension Election {
             hasRemoteUpstream || state.configuredUpstream == .remote
             || observation.lastClusterWithLeader?.leaderMember?.role == .standbyLeader
         waitsForRecovery = waitsForRecovery && cluster.isLeaderLockFree
-        waitsForLastLeader =
-            settings.isSynchronousModeStrict && observation.lastClusterWithLeader == nil
-            && situation.hasLeaderLockBeenFree(forLessThan: settings.ttl)
+        addColdStart(situation, cluster)
         let yielded = observation.now - (state.yieldingSince ?? observation.now)
         (waitsForPreferences, waitsForAsynchronousWAL) = (yielded < settings.preferenceTimeout, yielded < settings.ttl)
         writeDeadline = WriteDeadline(primaryAmong: peers)
@@ -83,6 +81,19 @@ extension Election {
         if case .watchdogUnusable? = own.obstacle {
             own.obstacle = situation.watchdogProblem.map { .watchdogUnusable($0) }
         }
+    }
+
+    private mutating func addColdStart(_ situation: Situation, _ cluster: Cluster) {
+        guard situation.observation.lastClusterWithLeader == nil else { return }
+        let settings = situation.settings
+        waitsForLastLeader =
+            settings.isSynchronousModeStrict && situation.hasLeaderLockBeenFree(forLessThan: settings.ttl)
+        // A former primary does not wait for an earlier one. Nor has any commit been made before a leader's first report.
+        isColdStart = !hasRemoteUpstream && situation.ruleState.ownTimeline == nil && cluster.status.leaderLSN != nil
+        let lastLeader = sync?.leader ?? cluster.history?.rows.last?.newLeader
+        waitsForFormerPrimary =
+            isColdStart && situation.hasLeaderLockBeenFree(forLessThan: settings.preferenceTimeout)
+            && !candidates.contains { $0.isReplica && lastLeader?.matches($0.name) == true }
     }
 
     private mutating func addFormerLeader(_ situation: Situation, _ cluster: Cluster) {

@@ -37,6 +37,11 @@ package struct Election: Sendable {
     var writeDeadline: WriteDeadline?
     /// Whether the leader lock has been free for less than `primary_start_timeout`.
     var waitsForRecovery = false
+    /// Whether this member's agent has started without a leader. The former primary has then not been seen to fail, and might
+    /// be starting too.
+    var isColdStart = false
+    /// Whether this member gives the former primary's agent time to appear, for ``ClusterSettings/preferenceTimeout`` after such a start.
+    var waitsForFormerPrimary = false
     /// Whether the cluster is in strict mode, and this member's agent has started without a leader less than `ttl` ago. The
     /// leader in `/sync` has probably written more WAL, such as a shutdown checkpoint, and might be starting too.
     var waitsForLastLeader = false
@@ -178,10 +183,12 @@ package struct Election: Sendable {
         }
         let isAnyCopyNeeded = sync != nil && validSyncKey == nil
         // Patroni never elects a replica that has no snapshot, so its former primary always wins, with all commits.
-        let isPrimaryNeeded = hasDCSLostChanges || candidate.isAwaitingSnapshot
-        return candidates.first {
+        let isPrimaryNeeded = hasDCSLostChanges || candidate.isAwaitingSnapshot || isColdStart && !isProvenBySyncKey
+        let starting = candidates.first {
             $0.isStarting && ($0.isReturningLeader || isAnyCopyNeeded || isPrimaryNeeded && $0.wasPromotablePrimary)
-        }.map { .formerLeaderIsRecovering($0.name) }
+        }
+        return starting.map { .formerLeaderIsRecovering($0.name) }
+            ?? (waitsForFormerPrimary ? .awaitingFormerPrimary : nil)
     }
 
     /// Whether only `member` could confirm the candidate's commits, and is either missing or about to win. A wait for it

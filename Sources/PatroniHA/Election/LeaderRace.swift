@@ -256,8 +256,9 @@ enum LeaderRace {
             "former-leader-is-recovering",
             """
             This member waits for up to primary_start_timeout for a member that is starting and might have more commits. \
-            That is a leader that has returned from a reboot or from fencing. If the DCS has lost changes, or this replica \
-            does not accept connections yet, it is any former primary. If every member in /sync was rebuilt, it is any \
+            That is a leader that has returned from a reboot or from fencing. If the DCS has lost changes, this replica \
+            does not accept connections yet, or its agent has started without a leader and /sync proves nothing, it is any \
+            former primary. After such a start, a replica also gives that member loop_wait (at least 5 s) to appear. If every member in /sync was rebuilt, it is any \
             member. The former leader of a strict pair waits as long for its promoted successor. The standby of a strict pair \
             waits for up to ttl for the last leader, if its agent has started without a leader. An asynchronous replica briefly \
             streams the missing WAL from a member whose promotion has failed.

@@ -204,6 +204,7 @@ extension Reason {
                 is waiting for up to primary_start_timeout for the crash recovery of \(leader), which might have more \
                 commits ("patronictl failover" ends the wait)
                 """)
+        case .awaitingFormerPrimary: .other("has just started, and is waiting briefly for the former primary")
         case .awaitingOnlyStandby(let member):
             .other(
                 """

@@ -77,6 +77,8 @@ extension Reason {
             not promoting because \(leader) is in crash recovery and might have more commits (waiting for \
             up to primary_start_timeout; "patronictl failover" ends the wait)
             """
+        case .awaitingFormerPrimary:
+            "not promoting yet, because the former primary might be starting too, and might have more commits"
         case .awaitingOnlyStandby(let member):
             """
             not promoting yet, because \(member), the only member that can confirm commits, might then need a rewind or a \

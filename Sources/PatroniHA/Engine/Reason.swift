@@ -53,6 +53,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case confirmingFormerLeaderIsDown(MemberName)
     case formerLeaderIsRecovering(MemberName)
     case awaitingOnlyStandby(MemberName)
+    case awaitingFormerPrimary
     case examiningStoppedPrimary
     case formerLeaderHasReturned(MemberName)
     /// An obstacle that a member does not report about itself, such as being unreachable.
@@ -245,7 +246,8 @@ package enum Reason: Sendable, Hashable, Codable {
             "backingOff", healthiestInLeaderRace = "healthiest", lostRace, formerLeaderRunsWithoutAgent, planUnreadable
         case peerHasLessToReplay, formerLeaderIsRecovering, registeringNewDatabase, confirmingFormerLeaderIsDown
         case primaryMightBeServing, replayingBeforeTakeover
-        case resettingKeysOfFormerRole, couldNotCommitAfterTakeover, awaitingOnlyStandby, examiningStoppedPrimary
+        case resettingKeysOfFormerRole, couldNotCommitAfterTakeover, awaitingOnlyStandby, examiningStoppedPrimary,
+            awaitingFormerPrimary
         case lockAcquisitionOutcomeUnknown = "raceUndecided", yieldingToCandidate = "yieldingTo", notSynchronous,
             raceBackoff, notInFailsafeMap, mayHaveFailsafePromise =
             "mayHavePromised", boundByFailsafePromise = "promisedToWait"

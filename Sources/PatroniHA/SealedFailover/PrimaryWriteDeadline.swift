@@ -186,7 +186,7 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
             return Moment(nanoseconds: 0)
         }
         let unableToSeal = takeoverList.standbys.compactMap { promises[$0.lowercasedApplicationName] }
-            .count { $0.renewedAt > withdrawnAt ?? $0.renewedAt }
+            .count { promise in withdrawnAt.map { promise.renewedAt > $0 } ?? false }
         if requiredPromiseCount <= unableToSeal { return nil }
         if let promisesRevokedBefore, promisesRevokedBefore >= began { return requiredPromisesExpireAt ?? began }
         // The deadline is at least one promise duration after the first heartbeat, because no standby can take over

@@ -31,7 +31,26 @@ import Testing
         ($0.replayedPosition, $0.lastRecord) = (LSN(10), LastWALRecord(timeline: Timeline(1), end: LSN(100)))
     }
 
+    private static let coldStart = replica.with { $0.lastClusterWithLeader = nil }.cluster {
+        $0.status.leaderLSN = LSN(100)
+    }
+    private static let earlier: @Sendable (inout RuleState) -> Void = {
+        $0.update(with: coldStart.with { $0.now = $0.now - .seconds(11) })
+    }
+
     static let rows: [Row] = [
+        Row(
+            "a replica that has started without a leader waits for the former primary's agent", coldStart,
+            world: { $0.peers = [.silent("alpha")] }, fires: "leader-race/former-leader-is-recovering",
+            then: .settles(.awaitingFormerPrimary)),
+        Row(
+            "that wait ends after loop_wait", coldStart, memory: earlier, world: { $0.peers = [.silent("alpha")] },
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
+        Row(
+            "it continues while the former primary is starting",
+            coldStart.cluster { $0.change("alpha") { ($0.state, $0.role) = (.starting, .demoted) } }, memory: earlier,
+            world: { $0.peers = [.silent("alpha")] }, fires: "leader-race/former-leader-is-recovering",
+            then: .settles(.formerLeaderIsRecovering("alpha"))),
         Row(
             "the leader returns although it is tagged nofailover", recovered.tagged("nofailover"),
             memory: { $0.update(with: rebooted) }, fires: "leader-race/healthiest", doing: [.acquireLeaderLock],
