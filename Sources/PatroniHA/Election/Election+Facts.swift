@@ -88,8 +88,10 @@ extension Election {
         let settings = situation.settings
         waitsForLastLeader =
             settings.isSynchronousModeStrict && situation.hasLeaderLockBeenFree(forLessThan: settings.ttl)
-        // A former primary does not wait for an earlier one. Nor has any commit been made before a leader's first report.
-        isColdStart = !hasRemoteUpstream && situation.ruleState.ownTimeline == nil && cluster.status.leaderLSN != nil
+        // A former primary does not wait for an earlier one, and neither does data that an operator has recovered to a target.
+        isColdStart =
+            !hasRemoteUpstream && cluster.status.leaderLSN != nil && situation.ruleState.ownTimeline == nil
+            && !situation.isRestoredToEarlierPoint
         let lastLeader = sync?.leader ?? cluster.history?.rows.last?.newLeader
         waitsForFormerPrimary =
             isColdStart && situation.hasLeaderLockBeenFree(forLessThan: settings.preferenceTimeout)

@@ -47,7 +47,7 @@ import Testing
             then: .halts(.replicaWithoutInitializeKey)),
         Row(
             "one that this agent has started while the store was away is the cluster's first, as it would have been",
-            newcomer.with { $0.lastClusterWithLeader = nil },
+            newcomer.with { $0.lastClusterWithLeader = nil }.cluster { $0.status.leaderLSN = nil },
             memory: { $0.recordJobStart(.start(.standby(.nobody)), at: .start - .seconds(30)) },
             fires: "identity/name-the-cluster", doing: [.writeInitializeKey(.ours), .acquireLeaderLock],
             then: .begins(.promote)),

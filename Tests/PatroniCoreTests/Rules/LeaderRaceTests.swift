@@ -23,7 +23,9 @@ import Testing
             doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "alone in the cluster: nobody is asked",
-            beta.cluster { $0.members = [.replica("beta")] }.with { $0.lastClusterWithLeader = nil },
+            beta.cluster { ($0.members, $0.status.leaderLSN) = ([.replica("beta")], nil) }.with {
+                $0.lastClusterWithLeader = nil
+            },
             world: { $0.peers = [.primary("alpha")] }, fires: "leader-race/healthiest", doing: [.acquireLeaderLock],
             then: .begins(.promote)),
         Row(

@@ -78,7 +78,7 @@ import Testing
             then: .settles(.confirmingFormerLeaderIsDown("alpha"))),
         Row(
             "streaming from another replica is not evidence", restarted(streamingFrom: "gamma"),
-            fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
+            fires: "leader-race/former-leader-is-recovering", then: .settles(.awaitingFormerPrimary)),
         Row(
             "a former leader whose agent reports a replica is replaced", resumed,
             world: {
