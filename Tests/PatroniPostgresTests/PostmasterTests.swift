@@ -50,6 +50,22 @@ import Testing
         }
     }
 
+    @Test func `a suspension lets a shutdown checkpoint complete`() async throws {
+        try await withServer { server in
+            let postmaster = try await server.start()
+            try await eventually("the server has both writers") {
+                await postmaster.children().contains(where: \.isWALWriter)
+            }
+            kill(try #require(await postmaster.children().first(where: \.isCheckpointer)).pid, SIGSTOP)
+            kill(postmaster.pid, SIGINT)
+            try await eventually("only the checkpoint remains") { await postmaster.isFenced() }
+            await postmaster.suspend()
+            #expect(await !postmaster.hasUnsuspendedProcesses())
+            try await eventually("the shutdown is complete", within: .seconds(30)) { postmaster.hasExited }
+            #expect(try await server.control.read(by: soon()).state == .shutDown)
+        }
+    }
+
     @Test func `an asynchronous commit survives a kill after a suspension`() async throws {
         try await withServer { server in
             let postmaster = try await server.start([("synchronous_commit", "off"), ("wal_writer_delay", "500ms")])

@@ -16,15 +16,16 @@ extension Postmaster {
     /// Whether the server has been suspended, either by this agent process or by a previous one.
     var isSuspended: Bool { process.areFileWritesBlocked }
 
-    /// Returns whether any process other than the WAL writer is not suspended.
+    /// Returns whether a server that can still commit has a process other than the WAL writer that is not suspended.
     func hasUnsuspendedProcesses() async -> Bool {
         let pid = pid
-        return await offPool { () -> Bool in
+        let isRunning = await offPool { () -> Bool in
             ProcessTable.all().contains {
                 ($0.pid == pid || $0.parentPID == pid) && $0.isAlive && !$0.isSuspended
                     && !ServerProcess($0).isWALWriter
             }
         }
+        return isRunning ? await !isFenced() : false
     }
 
     /// Sends SIGSTOP to every process. It does not wait for the children to stop, because a process with a pending
@@ -56,7 +57,7 @@ extension Postmaster {
         ProcessTable.entry(pid).map { $0.isSuspended || $0.state == "t" || !$0.isAlive } ?? true
     }
 
-    /// Suspends every process. `onSignalled` runs before the wait for the children to stop.
+    /// Suspends every process, unless the server is shutting down and can no longer commit. `onSignalled` runs before the wait for the children to stop.
     ///
     /// `stopTimeout` limits the wait for the postmaster to stop. It must outlast the fencing deadline, which the caller
     /// postpones afterwards, so that a postmaster that can still create a backend is fenced.
@@ -67,6 +68,10 @@ extension Postmaster {
         await sendStopSignals(stopTimeout: stopTimeout, time)
         await onSignalled()
         await signalChildren(SIGSTOP, before: nil, time)
+        if await isFenced() {
+            _ = await resume(before: nil, time: time)
+            return
+        }
         let process = process
         await offPool {
             // Block file writes only for processes that have actually stopped. A process that is still in a system call
