@@ -15,7 +15,7 @@ struct EarlyTakeover: Sendable {
         case stoppedServing
     }
 
-    /// The unreplayed WAL that does not delay a promotion. It covers a record that was received only in part.
+    /// The unreplayed WAL that can be a record that was received only in part.
     fileprivate static let negligibleBacklog = ByteCount(64 << 10)
 
     let primary: PrimaryState
@@ -51,8 +51,12 @@ struct EarlyTakeover: Sendable {
 }
 
 extension Candidate {
+    /// Even one small record can take long to replay, as for `CREATE DATABASE`. If the last record is unknown, only an LSN at a
+    /// page boundary can lie inside a record.
     var hasReplayedItsWAL: Bool {
-        replayedLSN.map { $0.lag(behind: lastRecord?.end ?? lsn) <= EarlyTakeover.negligibleBacklog } ?? true
+        guard let replayedLSN, replayedLSN < lastRecord?.end ?? lsn else { return true }
+        return lastRecord == nil && lsn.rawValue % 8192 == 0
+            && replayedLSN.lag(behind: lsn) <= EarlyTakeover.negligibleBacklog
     }
 }
 

@@ -170,23 +170,11 @@ enum SealedFailover {
             return .endCycle(.leaderReachableByOtherMember(leader, by: other), again: .milliseconds(500))
         },
         Rule(
-            "not-synchronous",
-            """
-            A member that is not a synchronous standby takes no part in a sealed failover (fast failover), because it \
-            might lack acknowledged commits.
-            """
-        ) { situation in
-            guard let leader = situation.leader, situation.takeoverList?.hasStandby(situation.me) == false else {
-                return nil
-            }
-            return .endCycle(.leaderUnreachable(leader), again: .milliseconds(500))
-        },
-        Rule(
             "seal",
             """
             If no member can reach the leader, this replica stops receiving WAL from the leader. The replica then \
-            cannot confirm any further commits. This step is called sealing. A replica first replays its WAL, unless \
-            another one needs its seal to take over.
+            cannot confirm any further commits, nor diverge if the leader returns too late. This step is called sealing. \
+            A replica first replays its WAL, unless another one needs its seal to take over.
             """
         ) { situation in
             guard !situation.isSealed, let leader = situation.leader,
@@ -200,6 +188,18 @@ enum SealedFailover {
             return situation.hasPerformed(.sealAgainstLeader(seal))
                 ? .endCycle(.sealed(against: leader), again: .zero)
                 : .act(.sealAgainstLeader(seal), because: .sealed(against: leader))
+        },
+        Rule(
+            "not-synchronous",
+            """
+            A member that is not a synchronous standby does not take over in a sealed failover (fast failover), because it \
+            might lack acknowledged commits.
+            """
+        ) { situation in
+            guard let leader = situation.leader, situation.takeoverList?.hasStandby(situation.me) == false else {
+                return nil
+            }
+            return .endCycle(.leaderUnreachable(leader), again: .milliseconds(500))
         },
     ]
 
@@ -295,7 +295,7 @@ enum SealedFailover {
         let takeover = takeover(from: situation.isSealed ? .stoppedServing : .unknown, situation)
         let election = takeover.election
         // That standby is about to seal, and would diverge. Apart from its replay, the wait is bounded, because it can fail first.
-        let ahead = takeover.standbys.first {
+        let ahead = candidates(cluster.membersMissingLeader, situation).first {
             situation.takeoverList?.key == .sync && cluster.sync.hasStandby($0.name) && $0.name != situation.me
                 && election[$0.name] == nil && $0.lsn > election.own.lsn
                 && (election.waitsForPreferences || !$0.hasReplayedItsWAL)
@@ -305,11 +305,19 @@ enum SealedFailover {
 
     private static func takeover(from primary: EarlyTakeover.PrimaryState, _ situation: Situation) -> EarlyTakeover {
         let cluster = situation.cluster ?? Cluster()
-        let standbys = cluster.membersMissingLeader.map(PeerStatus.init(publishedBy:))
+        // A replica that has not sealed could still receive WAL beyond the fork. This member seals if that is needed.
+        let sealed = cluster.membersMissingLeader.filter {
+            $0.name == situation.me || $0.hasSealed(on: cluster.sync.version)
+        }
         return EarlyTakeover(
-            primary: primary, election: election(situation),
-            standbys: Election(withoutLeaderOf: cluster, situation.settings, replicas: standbys).candidates,
+            primary: primary, election: election(situation), standbys: candidates(sealed, situation),
             settings: situation.settings)
+    }
+
+    private static func candidates(_ members: [Member], _ situation: Situation) -> [Candidate] {
+        let replicas = members.map(PeerStatus.init(publishedBy:))
+        return Election(withoutLeaderOf: situation.cluster ?? Cluster(), situation.settings, replicas: replicas)
+            .candidates
     }
 
     /// Returns the other members that have not reported the leader as unreachable and might still be able to reach it.

@@ -72,7 +72,7 @@ final class LeaderMonitor {
             from: heartbeat.leader, takeoverListVersion: heartbeat.takeoverListVersion,
             remainingPromise: heartbeat.remainingPromise, at: now, settings)
         isArchiveResponsive = nil
-        wasStreamingAtHeartbeat = postgres.status.running?.isStreaming == true
+        wasStreamingAtHeartbeat = postgres.status.running?.standby.map { $0.isStreaming && !$0.isReplayPaused } == true
         wakeLoopIfResponsivenessChanged()
     }
 

@@ -33,6 +33,15 @@ extension Mutation {
                 Link(.networkIsolation(0), for: .milliseconds(2600)),
                 Link(.slowNetwork(1, .milliseconds(200)), for: .seconds(10)),
             ],
+            // The leader reaches the DCS again and replaces the list, after a slow successor has read it.
+            "succeeds-on-any-list": [
+                Link(.slowNetwork(1, .milliseconds(500)), for: long), Link(.networkIsolation(0), for: .seconds(8)),
+                Link(.peerPartition(0), for: long), Link(.nodeCrash(2), for: long),
+            ],
+            // The standby returns only after the primary, which has continued without it, has failed.
+            "forgets-to-shrink": [
+                Link(.nodeCrash(1), for: .seconds(50)), Link(.nodeCrash(0), after: .seconds(40), for: long),
+            ],
             // The only remaining replica is the one that is lagging.
             "one-seal-too-few": [
                 Link(.oneWayPartition(from: 0, to: 1), for: long), Link(.nodeCrash(0), after: .seconds(1), for: long),

@@ -106,8 +106,12 @@ extension Seal {
             then: .settles(.leaderReachableByOtherMember("alpha", by: "gamma"))),
         Row(
             "no commit waits for this standby",
-            .deserted.cluster { $0.sync.standbys = ["gamma"] },
+            .sealed.cluster { $0.sync.standbys = ["gamma"] },
             fires: "sealed-failover/not-synchronous", then: .settles(.leaderUnreachable("alpha"))),
+        Row(
+            "it seals nevertheless, so that a returning leader cannot make it diverge",
+            .deserted.cluster { $0.sync.standbys = ["gamma"] }, fires: "sealed-failover/seal",
+            doing: [.sealAgainstLeader(.against)], then: .settles(.sealed(against: "alpha"))),
         Row(
             "gamma has replaced the leader in /sync, and the leader key is still alpha's",
             .sealed.cluster {
@@ -207,6 +211,14 @@ extension Seal {
             "in strict mode, gamma is a delayed replica",
             .strictWithUnlistedReplica { ($0.position, $0.replayedPosition) = (LSN(1 << 30), LSN(100)) }
                 .server(.standby(at: 1 << 30, replayed: 1 << 30)),
+            fires: "sealed-failover/take-over", then: .settles(.couldNotCommitAfterTakeover)),
+        Row(
+            "in strict mode, gamma has not replayed one small record",
+            .strictWithUnlistedReplica { $0.replayedPosition = LSN(60) },
+            fires: "sealed-failover/take-over", then: .settles(.couldNotCommitAfterTakeover)),
+        Row(
+            "in strict mode, gamma could still receive WAL from the leader",
+            .strictWithUnlistedReplica { $0.sealedFailoverStatus?.sealedTakeoverListVersion = nil },
             fires: "sealed-failover/take-over", then: .settles(.couldNotCommitAfterTakeover)),
         Row(
             "in strict mode, gamma reads only the archive",
