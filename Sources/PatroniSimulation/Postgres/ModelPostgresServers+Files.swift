@@ -156,6 +156,7 @@ extension ModelPostgresServers {
         if case .standby = servers[index].phase {
             return servers[index].isFrozen ? nil : .standby(files.wal.timeline, replayed: files.replayed)
         }
+        if files.isReplayingAsFormerPrimary { return .standby(files.wal.timeline, replayed: files.wal.end) }
         if let position = LocalWALEnd(controlData(of: files)) { return position }
         guard servers[index].phase == .stopped else { return nil }
         return files.hasBackupLabel ? nil : .formerPrimary(files.wal.timeline, end: files.wal.end)
@@ -175,6 +176,7 @@ extension ModelPostgresServers {
         servers[index].files?.replayed = files.wal.end
         writeShutdownCheckpoint(index)
         servers[index].files?.state = .shutDown
+        servers[index].files?.isReplayingAsFormerPrimary = false
         return true
     }
 

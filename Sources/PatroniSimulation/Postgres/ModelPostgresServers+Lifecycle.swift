@@ -25,6 +25,9 @@ extension ModelPostgresServers {
             asPrimary = false
             servers[index].upstream = upstream
         }
+        if !asPrimary, files.state.wasPrimary, !files.hasBackupLabel {
+            servers[index].files?.isReplayingAsFormerPrimary = true
+        }
         servers[index].files?.state = Self.state(whileStarting: files, asPrimary: asPrimary)
         if !asPrimary, files.minimumRecoveryEnd < files.checkpoint {
             servers[index].files?.minimumRecoveryEnd = files.checkpoint
@@ -47,6 +50,7 @@ extension ModelPostgresServers {
     mutating func finishStartup(_ index: Int) {
         guard case .starting(let asPrimary, _) = servers[index].phase, let files = servers[index].files else { return }
         servers[index].files?.hasBackupLabel = false
+        servers[index].files?.isReplayingAsFormerPrimary = false
         guard asPrimary else {
             servers[index].receiver.state = .idle(firstTry: now)
             servers[index].phase = .recoveringUntilConsistent

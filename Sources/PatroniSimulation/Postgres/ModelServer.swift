@@ -49,6 +49,8 @@ package struct ModelDataDirectory: Sendable, Hashable {
     /// Whether the directory has a `backup_label` file. Such a directory needs a normal start and cannot be recovered
     /// in single-user mode.
     package var hasBackupLabel = false
+    /// Stands for the agent's marker file. Until that replay has ended, the comparison reads the WAL instead of `pg_control`.
+    var isReplayingAsFormerPrimary = false
 }
 
 package enum ServerRole: Sendable, Hashable {
