@@ -39,12 +39,19 @@ struct CommitWaitVerifier {
     /// Throws unless commits wait for a standby, or will wait as soon as this replica is promoted.
     func verifyCommitsWait(by deadline: Moment) async throws(JobFailure) {
         let attemptDeadline = min(deadline, time.now + Self.attemptTimeout)
-        let sql = "SELECT pg_catalog.pg_is_in_recovery() AS is_standby"
+        let sql = """
+            SELECT pg_catalog.pg_is_in_recovery() AS is_standby, pg_catalog.current_setting('track_activities') = 'on' AS is_tracked
+            """
         guard let row = try? await connections.statusInspector.query(sql, by: deadline).first else {
-            if let postmaster = tracker.runningPostmaster, await postmaster.status(by: deadline) == .starting {
-                return try await verifyCheckpointerHasReloaded(withoutSessionOn: postmaster, by: deadline)
-            }
+            let signal = ServerFiles(instance.settings).standbySignal
+            let isStarting = await tracker.runningPostmaster?.status(by: deadline) == .starting
+            let isReplica = await offPool(by: time.now + .seconds(1), time: time) { FileReading.exists(signal) } == true
+            if isStarting || isReplica { return try await verifyCheckpointerHasReloadedWithoutSession(by: deadline) }
             throw JobFailure("could not query PostgreSQL to verify that commits are synchronous")
+        }
+        // PostgreSQL 13 reports no wait events without `track_activities`.
+        if !row.bool("is_tracked"), instance.version ?? .max < 140_000 {
+            return try await verifyCheckpointerHasReloadedWithoutSession(by: deadline)
         }
         if row.bool("is_standby") { return try await verifyCheckpointerHasReloaded(by: deadline) }
         // A waiting commit blocks its session, so the shared one is used only if a login is rejected or slow.
@@ -105,25 +112,25 @@ struct CommitWaitVerifier {
         // Open a new session to confirm the reload. The postmaster accepts no connection until it has signalled all of
         // its processes.
         guard let shown = await synchronousStandbyNamesInNewSession(by: deadline) else {
-            throw JobFailure("could not connect to PostgreSQL to verify that commits are synchronous")
+            return try await verifyCheckpointerHasReloadedWithoutSession(by: deadline)
         }
         guard !shown.isEmpty else { throw Self.emptyNamesFailure }
         await time.sleep(until: time.now + .milliseconds(200))
         guard await checkpointerIdleEvent(by: deadline) == before else { throw Self.checkpointerBusyFailure }
     }
 
-    /// Verifies the same on a replica that accepts no connections yet. Between two moments at which the checkpointer
+    /// Verifies the same on a replica that is starting, or has no connection for the agent. Between two moments at which the checkpointer
     /// sleeps, it must have read as many bytes as the configuration file has. It reads no other file of that size, and
     /// updates the flag before it sleeps again.
-    private func verifyCheckpointerHasReloaded(withoutSessionOn postmaster: Postmaster, by deadline: Moment)
-        async throws(JobFailure)
-    {
+    private func verifyCheckpointerHasReloadedWithoutSession(by requested: Moment) async throws(JobFailure) {
+        // A login that hangs has used up the time.
+        let deadline = max(requested, time.now + .seconds(1))
         let files = try await instance.server().files
         let reader = OfflineSettingsReader(files: files, binaries: instance.binaries)
         guard await reader.value("synchronous_standby_names", by: deadline)?.isEmpty == false else {
             throw Self.emptyNamesFailure
         }
-        guard let pid = await postmaster.children().first(where: \.isCheckpointer)?.pid,
+        guard let pid = await tracker.runningPostmaster?.children().first(where: \.isCheckpointer)?.pid,
             let size = await offPool({ try? FileReading.bytes(files.mainConfigurationFile, limit: .max >> 1).count })
         else { throw Self.checkpointerBusyFailure }
         var before: UInt64?
