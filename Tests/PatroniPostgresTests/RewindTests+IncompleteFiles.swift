@@ -39,6 +39,40 @@ extension RewindTests {
         }
     }
 
+    /// After a timeline switch, a replica streams the segment of the fork again from its start.
+    @Test func `an interrupted transfer of the new timeline's first segment loses no commit`() async throws {
+        let (old, new, replica) = (try TestMember("old"), try TestMember("new"), try TestMember("replica"))
+        try await withMembers(old, new, replica) {
+            try await old.bootstrap()
+            for standby in [new, replica] {
+                try await standby.clone(from: old)
+                try await standby.startFollowing(old)
+            }
+            try await old.value("CREATE TABLE t (id int)")
+            let cut = try #require(await old.value("SELECT pg_current_wal_lsn()").flatMap { LSN($0) })
+            try await old.value("INSERT INTO t SELECT generate_series(1, 1000)")
+            for standby in [new, replica] { try await standby.catchUp(with: old) }
+            try await old.crash()
+            try await replica.crash()
+            try await new.promote()
+
+            let range = WALRange(start: cut, count: 0)
+            let names = ["00000002.history", range.segmentFileName(on: Timeline(2), segmentSize: 16 << 20)]
+            let files = names.map(replica.server.files.walDirectory.appending)
+            for (name, file) in zip(names, files) {
+                try AtomicFile.write(
+                    file, FileReading.bytes(new.server.files.walDirectory.appending(name), limit: 32 << 20))
+            }
+            replica.takeOwnership(of: names.map { "pg_wal/\($0)" })
+            try #require(truncate(files[1].string, off_t(range.offsetInSegment(segmentSize: 16 << 20))) == 0)
+            try #require(truncate(files[1].string, 16 << 20) == 0)
+
+            try await replica.database().server.postmaster.start(.standby(.nobody), timeout: .seconds(100))
+            try await replica.promote()
+            #expect(try await replica.value("SELECT count(*) FROM t") == "1000")
+        }
+    }
+
     /// The pg_rewind of PostgreSQL 13 copies no `PG_VERSION`.
     @Test func `a rewind brings back a database that only the former primary has dropped`() async throws {
         try await withReplicatingPair { old, new in

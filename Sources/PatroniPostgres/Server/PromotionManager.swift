@@ -54,6 +54,7 @@ final class PromotionManager {
         _ claim: TimelineIDReservation, by deadline: Moment, onSignalled: @Sendable () async -> Void
     ) async throws(JobFailure) {
         guard let postmaster = tracker.postmaster else { throw JobFailure("PostgreSQL is not running") }
+        try await ForkSegments.complete(in: ServerFiles(instance.settings).walDirectory)
         try await formerPrimary.prepareForPromotion()
         // The primary's parameters and access rules must be in effect before the first write.
         await configuration.changeRole(isPrimary: true)

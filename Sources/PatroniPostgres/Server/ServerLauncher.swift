@@ -105,7 +105,10 @@ struct ServerLauncher {
         await connections.reconfigure(runningAddress: address)
         try await preparer.correctPermissions()
         await preparer.removeEmptyLockFiles(socketDirectories: parameters["unix_socket_directories"])
-        if desired.recovery != nil { await removeUnusedHistoryFiles(server) }
+        if !asPrimary {
+            await removeUnusedHistoryFiles(server)
+            try await ForkSegments.complete(in: server.files.walDirectory)
+        }
         try await writer.write(desired, server)
         let launch = PostmasterLaunch(
             dataDirectory: instance.settings.dataDirectory, configurationFile: server.files.mainConfigurationFile,

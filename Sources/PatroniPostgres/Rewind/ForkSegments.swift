@@ -1,0 +1,79 @@
+// Completes the first segment of a new timeline from the file of its parent.
+
+import Glibc
+import PatroniClusterModel
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+import PatroniWAL
+import SystemPackage
+
+/// After a timeline switch, a replica streams the segment of the fork again from its start, into a file of the new timeline.
+/// PostgreSQL prefers that file even if the transfer was interrupted, and then lacks WAL that the replica has confirmed.
+enum ForkSegments {
+    private static let chunkSize: UInt64 = 1 << 20
+
+    /// Call it before a start as a replica, and before a promotion. A running WAL receiver writes the same bytes.
+    static func complete(in wal: FilePath) async throws(JobFailure) {
+        do throws(FileError) { try await offPool { () throws(FileError) in try completeFiles(in: wal) } } catch {
+            throw JobFailure("could not complete the first WAL segment of a timeline: \(error)")
+        }
+    }
+
+    private static func completeFiles(in wal: FilePath) throws(FileError) {
+        guard let newest = HistoryFile.newest(in: wal) else { return }
+        let timelines = newest.history.rows.map(\.timeline) + [newest.timeline]
+        guard let size = try? WALDirectory(wal, timelines: timelines).segmentSize else { return }
+        for (index, row) in newest.history.rows.enumerated() {
+            let start = LSN(row.switchpoint.rawValue / size * size)
+            func file(_ timeline: Timeline) -> FilePath {
+                wal.appending(WALRange(start: start, count: 0).segmentFileName(on: timeline, segmentSize: size))
+            }
+            // A timeline without WAL of its own has no file.
+            guard FileReading.exists(file(timelines[index + 1])),
+                let parent = timelines[...index].last(where: { FileReading.exists(file($0)) })
+            else { continue }
+            let (source, target) = (file(parent), file(timelines[index + 1]))
+            let chunks = stride(from: 0, to: row.switchpoint.rawValue % size, by: Int(chunkSize)).map {
+                (offset: Int($0), count: Int(min(chunkSize, row.switchpoint.rawValue % size - $0)))
+            }
+            let differing = chunks.filter { read($0, of: source) != read($0, of: target) }
+            // The parent's file is the incomplete one if the segment has come from the archive.
+            guard !differing.isEmpty, isIntact(from: start, to: row.switchpoint, on: [parent], in: wal),
+                !isIntact(from: start, to: row.switchpoint, on: [timelines[index + 1], parent], in: wal)
+            else { continue }
+            try copy(differing, from: source, to: target)
+        }
+    }
+
+    /// Reads each segment from the first of `timelines` that has it. One record can span the whole range.
+    private static func isIntact(from start: LSN, to end: LSN, on timelines: [Timeline], in wal: FilePath) -> Bool {
+        guard let files = try? WALDirectory(wal, timelines: timelines) else { return false }
+        let segment = files.segment(of: start)
+        return [segment, segment &- 1].contains { first in
+            guard first <= segment, var reader = WALReader(files.header, files, firstAfter: files.start(of: first))
+            else { return false }
+            while reader.position < end, reader.next() != nil {}
+            return reader.position >= end
+        }
+    }
+
+    private static func read(_ chunk: (offset: Int, count: Int), of file: FilePath) -> [UInt8]? {
+        try? FileReading.readRange(of: file, from: chunk.offset, count: chunk.count)
+    }
+
+    private static func copy(_ chunks: [(offset: Int, count: Int)], from source: FilePath, to target: FilePath)
+        throws(FileError)
+    {
+        let file = open(target.string, O_WRONLY | O_CLOEXEC)
+        guard file >= 0 else { throw FileError("open", target, .last) }
+        defer { close(file) }
+        for chunk in chunks {
+            let bytes = try FileReading.readRange(of: source, from: chunk.offset, count: chunk.count)
+            guard pwrite(file, bytes, bytes.count, off_t(chunk.offset)) == chunk.count else {
+                throw FileError("write", target, .last)
+            }
+        }
+        guard fsync(file) == 0 else { throw FileError("write", target, .last) }
+    }
+}
