@@ -449,7 +449,7 @@ FENCER int is_streaming(struct cfencer_page *page, const char *type, const char 
 }
 
 // The kinds of children that a postmaster has.
-enum { HAS_WAL_WRITER = 1, HAS_BACKGROUND_WRITER = 2, HAS_AUXILIARY = 4, MIGHT_COMMIT = 8 };
+enum { HAS_WAL_WRITER = 1, HAS_BACKGROUND_WRITER = 2, HAS_AUXILIARY = 4, MIGHT_COMMIT = 8, ANY_KIND = 15 };
 
 // Classifies a child by its title, such as "postgres: shop: checkpointer". An unknown type might commit. A child without
 // a title has not begun a session, and never does if the server is shutting down.
@@ -489,13 +489,13 @@ FENCER int is_past_last_commit(int kinds) {
 
 FENCER int is_agent_alive(struct cfencer_page *page) { return raw_syscall(SYS_getppid, 0, 0, 0, 0, 0) == page->agent; }
 
-// Takes the mildest step that ends all commits. A server that can no longer commit completes its shutdown. A running
-// primary stays suspended if `may_suspend` is set and the agent is there to resume it. Any other server is killed.
-// Returns whether the server is suspended.
+// Takes the mildest step that ends all commits. A server that can no longer commit completes its shutdown. A server
+// with a child of one of the `suspendable` kinds stays suspended if the agent is there to resume it. Any other server is
+// killed. Returns whether the server is suspended.
 //
 // The processes are stopped first. Otherwise the postmaster would restart killed children, and a surviving backend could
 // finish a commit. The postmaster is killed last, because its children are identified by its PID.
-FENCER int fence(struct cfencer_page *page, int may_suspend) {
+FENCER int fence(struct cfencer_page *page, int suspendable) {
     long proc_fd = raw_syscall(SYS_openat, AT_FDCWD, (long)page->proc, O_RDONLY | O_DIRECTORY, 0, 0);
     if (proc_fd < 0) return 0;
     long postmaster = registered_postmaster(page, proc_fd);
@@ -505,7 +505,7 @@ FENCER int fence(struct cfencer_page *page, int may_suspend) {
         signal_children(page, proc_fd, postmaster, SIGSTOP);
         int kinds = kinds_of_children(page, proc_fd, postmaster);
         int is_stopping = is_past_last_commit(kinds);
-        int is_suspended = !is_stopping && may_suspend && (kinds & HAS_WAL_WRITER) && is_agent_alive(page);
+        int is_suspended = !is_stopping && (kinds & suspendable) && is_agent_alive(page);
         if (is_stopping) {
             raw_syscall(SYS_kill, postmaster, SIGINT, 0, 0, 0);
             signal_children(page, proc_fd, postmaster, SIGCONT);
@@ -588,7 +588,7 @@ FENCER void enforce_deadlines(struct cfencer_page *page) {
             int may_suspend = time - noticed_at < __atomic_load_n(&page->kill_delay, __ATOMIC_ACQUIRE);
             // Any program of the same user can resume PostgreSQL.
             int stays_suspended = !is_new && may_suspend && is_agent_alive(page) && is_postmaster_suspended(page);
-            if (!stays_suspended && !fence(page, may_suspend)) {
+            if (!stays_suspended && !fence(page, may_suspend ? HAS_WAL_WRITER : 0)) {
                 handled_deadline = deadline;
                 continue;
             }
@@ -599,7 +599,7 @@ FENCER void enforce_deadlines(struct cfencer_page *page) {
         // already be the leader. The other hosts might have been frozen too, so the agent decides whether it resumes.
         int64_t suspend_at = __atomic_load_n(&page->suspend_at, __ATOMIC_ACQUIRE);
         if (suspend_at <= time && suspend_at != handled_suspension) {
-            if (time - suspend_at > (int64_t)OVERSLEPT_MILLISECONDS * 1000000) fence(page, 1);
+            if (time - suspend_at > (int64_t)OVERSLEPT_MILLISECONDS * 1000000) fence(page, ANY_KIND);
             handled_suspension = suspend_at;
             continue;
         }

@@ -135,6 +135,22 @@ import Testing
         }
     }
 
+    @Test func `a recovery continues after a pause of its host`() async throws {
+        try await withServer { server in
+            try await server.write(server.data + "/standby.signal", "")
+            let postmaster = try await server.start([("max_connections", "100")])
+            let fencer = try startFencer(for: postmaster)
+            defer { fencer.terminate() }
+
+            fencer.expectPostgresSuspended(from: time.now - .seconds(2))
+            try await eventually("the fencer has acted") { fencer.takeSuspension() || postmaster.hasExited }
+            try #require(!postmaster.hasExited)
+            try await eventually("all processes have stopped") { await !postmaster.hasUnsuspendedProcesses() }
+            #expect(await postmaster.resume(before: nil))
+            _ = try await connect(to: server).execute("SELECT 1", by: soon())
+        }
+    }
+
     @Test func `the storage probe needs a completed write, and leaves no file`() async throws {
         try await withServer { server in
             let files = ServerFiles(server.settings)

@@ -52,7 +52,9 @@ final class FencingController {
     }
 
     /// Passes the fencer the time at which the agent will suspend PostgreSQL unless the promises are renewed.
+    /// A server that needs no fencing, such as a replica that holds the leader lock, gets no deadline.
     func setFencerSuspensionDeadline() {
+        guard lease.current.fencingDeadline != .unlimited else { return clearFencerSuspensionDeadline() }
         // Never pass a deadline in the past. The fencer would conclude that the host had been frozen and had missed the
         // deadline.
         let takeover = takeoverLists.writeDeadlines.writeDeadline(for: me)
