@@ -50,7 +50,7 @@ import Testing
                 guard waitEndsFirst else { return }
                 close(open(fifo, O_WRONLY))
                 await #expect(throws: Never.self) {
-                    try await eventually("the child to stop") { await !postmaster.hasUnsuspendedProcesses() }
+                    try await eventually("the child to stop") { await postmaster.children().allSatisfy(\.isSuspended) }
                 }
                 #expect(!FileReading.exists(FilePath(done)))
             }

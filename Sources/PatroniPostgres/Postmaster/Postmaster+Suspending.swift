@@ -12,6 +12,8 @@ import PatroniSupport
 /// `synchronous_commit = off`, which a kill at the end of the suspension would otherwise lose.
 extension Postmaster {
     private static let signalAttempts = 20
+    /// Reading a title can wait for a process that is blocked on its storage.
+    private static let titleTimeout: Duration = .milliseconds(200)
 
     /// Whether the server has been suspended, either by this agent process or by a previous one.
     var isSuspended: Bool { process.areFileWritesBlocked }
@@ -19,13 +21,12 @@ extension Postmaster {
     /// Returns whether a server that can still commit has a process other than the WAL writer that is not suspended.
     func hasUnsuspendedProcesses() async -> Bool {
         let pid = pid
-        let isRunning = await offPool { () -> Bool in
-            ProcessTable.all().contains {
-                ($0.pid == pid || $0.parentPID == pid) && $0.isAlive && !$0.isSuspended
-                    && !ServerProcess($0).isWALWriter
-            }
+        return await offPool { () -> Bool in
+            let entries = ProcessTable.all().filter { ($0.pid == pid || $0.parentPID == pid) && $0.isAlive }
+            guard entries.contains(where: { !$0.isSuspended && !ServerProcess($0).isWALWriter }) else { return false }
+            let children = entries.filter { $0.pid != pid }.map(ServerProcess.init)
+            return children.contains(where: \.mightCommit) || children.count(where: \.isWriter) == 2
         }
-        return isRunning ? await !isFenced() : false
     }
 
     /// Sends SIGSTOP to every process. It does not wait for the children to stop, because a process with a pending
@@ -57,7 +58,8 @@ extension Postmaster {
         ProcessTable.entry(pid).map { $0.isSuspended || $0.state == "t" || !$0.isAlive } ?? true
     }
 
-    /// Suspends every process, unless the server is shutting down and can no longer commit. `onSignalled` runs before the wait for the children to stop.
+    /// Suspends every process, unless the server is shutting down and can no longer commit. `onSignalled` runs before the
+    /// wait for the children to stop.
     ///
     /// `stopTimeout` limits the wait for the postmaster to stop. It must outlast the fencing deadline, which the caller
     /// postpones afterwards, so that a postmaster that can still create a backend is fenced.
@@ -68,19 +70,21 @@ extension Postmaster {
         await sendStopSignals(stopTimeout: stopTimeout, time)
         await onSignalled()
         await signalChildren(SIGSTOP, before: nil, time)
-        if await isFenced() {
+        let process = process
+        let isStopping = await offPool(by: time.now + Self.titleTimeout, time: time) {
+            Fencer.isPastLastCommit(process)
+        }
+        if isStopping == true, await isFenced() {
             _ = await resume(before: nil, time: time)
             return
         }
-        let process = process
         await offPool {
             // Block file writes only for processes that have actually stopped. A process that is still in a system call
             // might be performing a write that must not fail.
             let entries = [ProcessTable.entry(process.pid)].compactMap(\.self) + ProcessTable.children(of: process.pid)
             for entry in entries where entry.isSuspended { ProcessHandle(pid: entry.pid)?.setFileWritesBlocked(true) }
         }
-        // Reading a title can wait for a process that is blocked on its storage.
-        await offPool(by: time.now + .milliseconds(200), time: time) { () -> Void in
+        await offPool(by: time.now + Self.titleTimeout, time: time) { () -> Void in
             let writer = ProcessTable.children(of: process.pid).first { ServerProcess($0).isWALWriter }
             guard let handle = writer.flatMap({ ProcessHandle(pid: $0.pid) }) else { return }
             handle.setFileWritesBlocked(false)

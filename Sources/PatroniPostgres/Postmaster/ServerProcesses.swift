@@ -32,7 +32,7 @@ struct ServerProcess: Sendable, Hashable {
     var isWALWriter: Bool { isBackgroundProcess("walwriter") }
     var isArchiver: Bool { isBackgroundProcess("archiver") }
     var isStartupProcess: Bool { isBackgroundProcess("startup") }
-    fileprivate var isWriter: Bool { ["walwriter", "background writer"].contains(where: isBackgroundProcess) }
+    var isWriter: Bool { ["walwriter", "background writer"].contains(where: isBackgroundProcess) }
     var isWALSender: Bool { typeAndActivity?.hasPrefix("walsender ") == true }
 
     /// The words after the client's address in the title, or nil if the process has no client. There are none if
