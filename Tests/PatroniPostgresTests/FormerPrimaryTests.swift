@@ -120,6 +120,23 @@ import Testing
         }
     }
 
+    @Test func `a member without a free connection does not get its upstream by a reload`() async throws {
+        try await withFailover(losesCommit: true) { crashed, leader in
+            let database = try await crashed.database()
+            try await database.server.postmaster.start(.standby(.nobody), timeout: .seconds(100))
+            let login = crashed.superuser
+            var clients: [SQLConnection] = []
+            while let client = try? await SQLConnection.open(login, by: soon(), time: time) { clients.append(client) }
+            try #require(!clients.isEmpty)
+            try await finishStart(database)
+
+            let upstream = Upstream.member(member(leader))
+            let status = await database.server.replication.compareRecoverySettings(with: upstream, by: soon())
+            #expect(status == .endsIsolation)
+            for client in clients { await client.close() }
+        }
+    }
+
     @Test func `a member records its replay after a crash recovery that has triggered a restartpoint`() async throws {
         let leader = try TestMember("leader")
         let crashed = try TestMember("crashed") { $0.parameters["max_wal_size"] = "32MB" }

@@ -45,6 +45,9 @@ struct ReplicationManager {
     func compareRecoverySettings(with upstream: Upstream, by deadline: Moment) async -> RecoverySettingsStatus {
         guard let server = try? await instance.server() else { return .upToDate }
         if formerPrimary.needsRestart(following: upstream) { return .endsIsolation }
+        if formerPrimary.needsComparison, upstream != .nobody, !instance.cluster.isStandbyCluster {
+            return .endsIsolation
+        }
         if !slots.abandonedSlots(following: upstream).isEmpty { return .needsRestart }
         let desired = writer.recoverySettings(for: upstream, server)
         if let recovery = writer.writtenRecoverySettings {

@@ -48,6 +48,11 @@ final class FormerPrimaryRecovery {
         return upstream != .nobody || hasDiverged == false || verified.needsArchive
     }
 
+    /// Whether the replay has ended without a verification, so that only a comparison with the leader can allow an upstream.
+    var needsComparison: Bool {
+        examinedPID != nil && examinedPID == base.tracker.runningPostmaster?.pid && !isVerified && hasDiverged != false
+    }
+
     /// Call it before every start as a replica, while the server is stopped.
     func prepareReplicaStart() async {
         if isVerified { await removeMarker() }
