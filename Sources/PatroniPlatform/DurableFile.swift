@@ -27,6 +27,16 @@ package enum DurableFile {
         if fsync(fd) != 0 { throw FileError("fsync", path, .last) }
     }
 
+    /// Replaces bytes inside an existing file, and syncs it.
+    package static func overwrite(_ path: FilePath, at offset: Int, with bytes: [UInt8]) throws(FileError) {
+        let fd = open(path.string, O_WRONLY | O_CLOEXEC)
+        guard fd >= 0 else { throw FileError("open", path, .last) }
+        defer { close(fd) }
+        guard pwrite(fd, bytes, bytes.count, off_t(offset)) == bytes.count, fsync(fd) == 0 else {
+            throw FileError("write", path, .last)
+        }
+    }
+
     /// Syncs the entries of a directory to disk.
     package static func syncDirectory(_ path: FilePath) throws(FileError) {
         let fd = open(path.string, O_RDONLY | O_DIRECTORY | O_CLOEXEC)

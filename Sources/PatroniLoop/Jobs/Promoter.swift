@@ -41,8 +41,8 @@ final class Promoter {
 
     /// The last reservation, until PostgreSQL has been signalled. A retry repeats it, so that no ID is skipped.
     private var unusedReservation: TimelineIDReservation?
-    /// Whether PostgreSQL had to be stopped in the last promotion that has reached it.
-    private var hasFailedBefore = false
+    /// The timeline that PostgreSQL was on when it last had to be stopped in a promotion.
+    private var timelineOfLastFailure: Timeline?
 
     init(
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache,
@@ -91,22 +91,23 @@ final class Promoter {
         var promotion = Promotion()
         var hasStoppedServer = false
         let race = lease.current.raceSnapshot
-        var timeline: Timeline?
+        var reservation: TimelineIDReservation?
         while true {
             let step = promotion.nextStep()
             if case .finished(let result) = step {
                 flightRecord.record(.promotion(record))
                 switch result {
-                case .succeeded:
-                    hasFailedBefore = false
-                    return .succeeded
+                case .succeeded: return .succeeded
                 case .postponed(let reason):
                     log.warning("Postponing promotion because \(reason)")
                     return .cancelled
                 case .failed(let reason):
                     // A failure starts the backoff. A stopped server gets a second attempt first, because this member might
                     // be the only one that can lead.
-                    if hasStoppedServer, !exchange(&hasFailedBefore, with: true) { return .cancelled }
+                    let timeline = reservation?.currentTimeline
+                    if hasStoppedServer, exchange(&timelineOfLastFailure, with: timeline) != timeline {
+                        return .cancelled
+                    }
                     throw JobFailure(reason)
                 }
             }
@@ -117,10 +118,12 @@ final class Promoter {
                 if let refusal { Promotion.Event.leaseExpiredOrJobCancelled(refusal) } else { await execute(step) }
             record.append(PromotionRecord.Step(step, event, began: start, took: now - start))
             promotion.record(event)
-            if case .timelineIDReserved(let claim) = event { timeline = claim.newTimeline }
+            if case .timelineIDReserved(let claim) = event { reservation = claim }
             if case .serverStopped = event {
                 hasStoppedServer = true
-                if let timeline, let previous = race?.syncWrittenInSealedFailover ?? race?.syncAtRace {
+                if let timeline = reservation?.newTimeline,
+                    let previous = race?.syncWrittenInSealedFailover ?? race?.syncAtRace
+                {
                     await restoreSyncKey(to: previous, unlessServerHasReached: timeline)
                 }
             }

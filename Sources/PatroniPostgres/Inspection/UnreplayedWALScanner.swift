@@ -50,10 +50,10 @@ actor UnreplayedWALScanner {
     private func startOrReuseScan(from position: LSN, on timeline: Timeline, by deadline: Moment) async
         -> PendingValue<LastWALRecord?>?
     {
-        // A slow query can have used up the deadline, which must not make a running replica appear to be starting.
-        let sharedMemory = await offPool(by: max(deadline, time.now + .milliseconds(500)), time: time) {
-            [dataDirectory] in
-            PostmasterFile.readSharedMemoryIdentity(dataDirectory)
+        // A slow query can have used up the deadline, which must not make a running replica appear to be starting. The other
+        // members wait two seconds for a status.
+        let sharedMemory = await offPool(by: max(deadline, time.now + .seconds(2)), time: time) { [dataDirectory] in
+            PostmasterFile.read(dataDirectory)?.recoveryIdentity
         }
         guard let sharedMemory else { return nil }
         // Without that identity, a completed scan might be from an earlier recovery.

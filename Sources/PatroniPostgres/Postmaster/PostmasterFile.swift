@@ -21,6 +21,8 @@ package struct PostmasterFile: Sendable, Hashable {
     package var socketDirectory: String?
     /// The first entry of `listen_addresses`, or nil if the server listens only on a Unix socket.
     var listenAddress: String?
+    /// Identifies one run of recovery. After the crash of a process, the same postmaster starts again with new shared memory.
+    var recoveryIdentity: String
     /// The server's status, or nil until the postmaster has written it.
     package var status: Status?
 
@@ -33,20 +35,14 @@ package struct PostmasterFile: Sendable, Hashable {
         port = line(3).flatMap { Int($0) }
         socketDirectory = line(4).flatMap { $0.isEmpty ? nil : $0 }
         listenAddress = line(5).flatMap { $0.isEmpty ? nil : $0 }
+        // The seventh line has the ID of the shared memory segment.
+        recoveryIdentity = lines.prefix(7).joined(separator: "\n")
         status = line(7).flatMap { Status(rawValue: $0) }
     }
 
     /// Returns nil if the file is missing or unreadable. This call blocks.
     package static func read(_ dataDirectory: FilePath) -> PostmasterFile? {
         (try? readIfPresent(dataDirectory)) ?? nil
-    }
-
-    /// Returns a value that identifies the server's shared memory, or nil if the file is missing or unreadable. After the crash of
-    /// one process, the same postmaster begins a new recovery with new shared memory. This call blocks.
-    static func readSharedMemoryIdentity(_ dataDirectory: FilePath) -> String? {
-        let text = try? FileReading.text(dataDirectory.appending("postmaster.pid"), limit: 8192)
-        // The seventh line has the segment's ID, and the following one the status.
-        return text?.split(separator: "\n", omittingEmptySubsequences: false).prefix(7).joined(separator: "\n")
     }
 
     /// Returns nil if the file is missing or still empty, and throws if it is unreadable. This call blocks.

@@ -105,8 +105,7 @@ final class ArchiveManager {
         // The first timeline has no history file, so the command copies nothing.
         let line = ArchiveCommand.expand(command, path: AgentFile.archivedHistory.rawValue, file: "00000001.history")
         let result = try? await instance.binaries.runArchiveCommand(line, in: server.files.dataDirectory, by: deadline)
-        // PostgreSQL exits after any other result.
-        return if case .exited(...125)? = result?.termination { true } else { false }
+        return result?.letsRecoveryContinue == true
     }
 
     func switchWALSegment(by deadline: Moment) async {

@@ -1,6 +1,5 @@
 // Completes the first segment of a new timeline from the file of its parent.
 
-import Glibc
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniPorts
@@ -11,7 +10,7 @@ import SystemPackage
 /// After a timeline switch, a replica streams the segment of the fork again from its start, into a file of the new timeline.
 /// PostgreSQL prefers that file even if the transfer was interrupted, and then lacks WAL that the replica has confirmed.
 enum ForkSegments {
-    private static let chunkSize: UInt64 = 1 << 20
+    private static let chunkSize: UInt64 = 16 << 20
 
     /// Call it before a start as a replica, and before a promotion. A running WAL receiver writes the same bytes.
     static func complete(in wal: FilePath) async throws(JobFailure) {
@@ -42,7 +41,10 @@ enum ForkSegments {
             guard !differing.isEmpty, isIntact(from: start, to: row.switchpoint, on: [parent], in: wal),
                 !isIntact(from: start, to: row.switchpoint, on: [timelines[index + 1], parent], in: wal)
             else { continue }
-            try copy(differing, from: source, to: target)
+            for chunk in differing {
+                let bytes = try FileReading.readRange(of: source, from: chunk.offset, count: chunk.count)
+                try DurableFile.overwrite(target, at: chunk.offset, with: bytes)
+            }
         }
     }
 
@@ -60,20 +62,5 @@ enum ForkSegments {
 
     private static func read(_ chunk: (offset: Int, count: Int), of file: FilePath) -> [UInt8]? {
         try? FileReading.readRange(of: file, from: chunk.offset, count: chunk.count)
-    }
-
-    private static func copy(_ chunks: [(offset: Int, count: Int)], from source: FilePath, to target: FilePath)
-        throws(FileError)
-    {
-        let file = open(target.string, O_WRONLY | O_CLOEXEC)
-        guard file >= 0 else { throw FileError("open", target, .last) }
-        defer { close(file) }
-        for chunk in chunks {
-            let bytes = try FileReading.readRange(of: source, from: chunk.offset, count: chunk.count)
-            guard pwrite(file, bytes, bytes.count, off_t(chunk.offset)) == chunk.count else {
-                throw FileError("write", target, .last)
-            }
-        }
-        guard fsync(file) == 0 else { throw FileError("write", target, .last) }
     }
 }

@@ -1,6 +1,5 @@
 // An incomplete WAL record at the timeline switch point, which keeps a replica from following the new leader.
 
-import Glibc
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
@@ -53,12 +52,6 @@ struct TornRecord: Sendable, Hashable {
         var offset = piece.offsetInSegment(segmentSize: segmentSize)
         // A record that starts a page follows the page header, which is longer on the first page of a segment.
         if lsn.rawValue % Self.pageSize == 0 { offset += offset == 0 ? WALFileHeader.size : 24 }
-        let file = open(path.string, O_WRONLY | O_CLOEXEC)
-        guard file >= 0 else { throw FileError("open", path, .last) }
-        defer { close(file) }
-        let zeros = [UInt8](repeating: 0, count: piece.count)
-        guard pwrite(file, zeros, zeros.count, off_t(offset)) == zeros.count, fsync(file) == 0 else {
-            throw FileError("write", path, .last)
-        }
+        try DurableFile.overwrite(path, at: Int(offset), with: [UInt8](repeating: 0, count: piece.count))
     }
 }

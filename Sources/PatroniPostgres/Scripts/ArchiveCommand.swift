@@ -87,7 +87,7 @@ extension PostgresBinaries {
             defer { try? FileTree.remove(copy.path(in: dataDirectory)) }
             return result?.isSuccess == true ? inspect(copy.path(in: dataDirectory)) : nil
         }
-        guard case .exited(...125)? = result?.termination else {
+        guard result?.letsRecoveryContinue == true else {
             throw JobFailure(
                 "could not fetch \(name) from the archive: \(result?.errorSummary ?? "restore_command has not finished")"
             )
@@ -105,4 +105,9 @@ extension PostgresBinaries {
                 name, using: restoreCommand, in: dataDirectory, as: copy, by: deadline, FileReading.exists) == true
         } catch { return nil }
     }
+}
+
+extension ProgramResult {
+    /// Whether PostgreSQL would continue its recovery after this result of `restore_command`.
+    var letsRecoveryContinue: Bool { if case .exited(...125) = termination { true } else { false } }
 }

@@ -58,7 +58,7 @@ final class PromotionManager {
         try await formerPrimary.prepareForPromotion()
         // The primary's parameters and access rules must be in effect before the first write.
         await configuration.changeRole(isPrimary: true)
-        let sharedMemory = await readSharedMemoryIdentity()
+        let sharedMemory = await postmaster.pidFile(by: deadline)?.recoveryIdentity
         let hasReplacedRestoreCommand: Bool
         do throws(JobFailure) {
             hasReplacedRestoreCommand = try await limitArchiveAccess(for: claim)
@@ -162,7 +162,8 @@ final class PromotionManager {
             }
             if JobToken.current.isCancelled { return false }
             if time.now > nextSignal {
-                if let sharedMemory, await readSharedMemoryIdentity() ?? sharedMemory != sharedMemory { return false }
+                let current = await postmaster.pidFile(by: time.now + .seconds(1))?.recoveryIdentity
+                if let sharedMemory, let current, current != sharedMemory { return false }
                 try? postmaster.wakeStartupProcess()
                 // PostgreSQL replays all WAL first, and would wait for max_standby_streaming_delay, which can be unlimited.
                 await RecoveryConflict.terminateSessions(
@@ -173,12 +174,6 @@ final class PromotionManager {
             await time.sleep(until: time.now + .milliseconds(5))
         }
         return false
-    }
-
-    private func readSharedMemoryIdentity() async -> String? {
-        let data = instance.settings.dataDirectory
-        return await offPool(by: time.now + .seconds(1), time: time) { PostmasterFile.readSharedMemoryIdentity(data) }
-            ?? nil
     }
 
     /// Returns whether PostgreSQL has become a primary. If it rejects the agent's login, the result comes from
