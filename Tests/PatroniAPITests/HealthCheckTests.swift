@@ -118,6 +118,10 @@ enum Who: String, CaseIterable {
         #expect(status(replaying, "/leader") == 200)
     }
 
+    @Test func `a suspended primary receives no clients`() {
+        #expect(status(.primary { $0.areWritesSuspended = true }, "/primary") == 503)
+    }
+
     @Test func `an agent that stands still vouches for nothing`() {
         // The next turn is due five seconds after noon; without the store it may come late by as much as ttl.
         for path in ["/replica", "/read-only", "/health"] {

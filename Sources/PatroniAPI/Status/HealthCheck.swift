@@ -87,7 +87,8 @@ struct HealthCheck: Sendable {
         guard snapshot.settings.isStandbyCluster else {
             // Do not report the leader as primary while it is still replaying its local WAL. A restarted replica can
             // win the leader lock long before it has replayed the acknowledged commits in its `pg_wal`.
-            return LeaderCheckResults(isLeader: true, isPrimary: server.standbyProgress?.endOfLocalWAL == nil)
+            let hasReplayed = server.standbyProgress?.endOfLocalWAL == nil
+            return LeaderCheckResults(isLeader: true, isPrimary: hasReplayed && !snapshot.areWritesSuspended)
         }
         return LeaderCheckResults(
             isLeader: true, isStandbyLeader: server.role == .replica || server.role == .standbyLeader,

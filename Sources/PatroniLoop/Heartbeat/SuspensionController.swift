@@ -14,9 +14,7 @@ final class SuspensionController {
     private static let reportingThreshold: Duration = .milliseconds(300)
 
     private var state = SuspensionState() {
-        didSet {
-            if state.awaitsLease != oldValue.awaitsLease { board.recordSuspension(isAwaitingLease: state.awaitsLease) }
-        }
+        didSet { board.recordSuspension(isRequired: state.requiredSince != nil, isAwaitingLease: state.awaitsLease) }
     }
     private var isSignalling = false
     /// Whether the suspension in progress has signalled every process, and only waits for them to stop.

@@ -10,6 +10,7 @@ import PatroniSupport
 
 final class StatusBoard {
     private var isSuspendedWithoutLease = false
+    private var isSuspended = false
     private var sealedFailoverCounts = StatusSnapshot.SealedFailoverCounts()
     /// The most recent WAL that this member had to discard.
     private(set) var lostWAL: DivergedWAL?
@@ -63,8 +64,9 @@ final class StatusBoard {
     private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
 
-    func recordSuspension(isAwaitingLease: Bool) {
-        isSuspendedWithoutLease = isAwaitingLease
+    func recordSuspension(isRequired: Bool, isAwaitingLease: Bool) {
+        if (isRequired, isAwaitingLease) == (isSuspended, isSuspendedWithoutLease) { return }
+        (isSuspended, isSuspendedWithoutLease) = (isRequired, isAwaitingLease)
         publishSnapshot()
     }
 
@@ -118,7 +120,7 @@ final class StatusBoard {
             tags: Tags(config.local.tags.valuesForMemberKey), leadershipExpiresAt: lease.expiry,
             nextCycleDueAt: rateLimiter.lastCycleStart + settings.loopWait,
             hasWatchdogFailed: leaseGuard.stepDownReason != nil)
-        snapshot.isServerSuspended = isSuspendedWithoutLease
+        (snapshot.areWritesSuspended, snapshot.isServerSuspended) = (isSuspended, isSuspendedWithoutLease)
         snapshot.programVersion = .current
         snapshot.diagnosticConditions = server.diagnosticConditions
         snapshot.slotProblems = server.slotProblems

@@ -94,6 +94,8 @@ package struct StatusSnapshot: Sendable, Hashable {
     /// Whether the primary is suspended until this member has a lease again. A query would then delay the response for
     /// which the other members are waiting.
     package var isServerSuspended = false
+    /// Whether the primary is suspended for any reason, so that a load balancer must not send it clients.
+    package var areWritesSuspended = false
     /// See ``PeerResponse/isRecoveringAsLeader``.
     package var isRecoveringAsLeader = false
     /// See ``PeerResponse/hasFailedPromotion``.
