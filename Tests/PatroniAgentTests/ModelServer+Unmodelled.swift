@@ -18,6 +18,7 @@ extension ModelServer {
     func terminateWALSenders(of members: [MemberName]) async {}
     func confirmClone(by deadline: Moment) async -> Bool { true }
     func resume(before end: Moment?) async -> Bool { true }
+    func canReload(by deadline: Moment) async -> Bool { true }
     func stopWALReceiver(by deadline: Moment) async throws(JobFailure) { try await follow(.nobody, restart: false) }
     func checkLiveness(by deadline: Moment) async -> PrimaryLiveness { .noSignOfLife }
     func parameter(_ name: String, by deadline: Moment) async -> ParameterReading? { nil }

@@ -124,7 +124,7 @@ package struct FailureReadiness: Sendable, Hashable {
     /// These problems already are the one failure that the cluster has to tolerate.
     private static let codesOfLostRedundancy: Set<ProblemCode> = [
         .needsReinit, .replicationStalled, .directoryNotWritable, .dcsWriteFails, .virtualIP, .dcsUnreachable,
-        .pooler,
+        .pooler, .invalidConfigurationFile,
     ]
 
     /// Creates a result with the verdict `unknown`, for when the DCS is unreachable. The cluster's status summary is

@@ -151,14 +151,15 @@ package struct AgentBackend: APIBackend {
         return await offPool(by: ports.time.now + .seconds(1)) { try? FileSystemSpace.at(directory) }??.hasRoomToGrow
     }
 
-    /// Returns nil if the storage works but the archive or the DCS is slow. This member is then no better than a stalled
-    /// primary, but is still a successor for one that has hung. The requester waits for two seconds.
+    /// Returns nil if the storage works, but the archive or the DCS is slow or PostgreSQL ignores reloads. This member then
+    /// does not replace a primary early. The requester waits for two seconds.
     private func probeStorage() async -> Bool? {
         let (server, now) = (ports.server, ports.time.now)
         async let isArchiveResponsive = server.archiver.isArchiveResponsive(by: now + .milliseconds(1500))
         async let cluster = try? ports.dcs.readLatestCluster(by: now + .milliseconds(1500))
+        async let canReload = server.replication.canReload(by: now + .milliseconds(1500))
         guard await server.monitor.isStorageWritable(by: now + .seconds(1)) else { return false }
-        guard await isArchiveResponsive, await cluster != nil else { return nil }
+        guard await isArchiveResponsive, await cluster != nil, await canReload else { return nil }
         return true
     }
 

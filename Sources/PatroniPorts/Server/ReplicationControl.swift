@@ -26,6 +26,8 @@ package protocol ReplicationControl: Sendable {
     /// Stops the WAL receiver. After this method returns, the replica neither receives nor acknowledges WAL until it is given a
     /// new upstream.
     func stopWALReceiver(by deadline: Moment) async throws(JobFailure)
+    /// Returns whether PostgreSQL is known to accept its configuration files in a reload.
+    func canReload(by deadline: Moment) async -> Bool
     /// Loads the local primary's cached blocks on the replicas, as far as the deadline allows.
     func prewarm(_ replicas: [Member], by deadline: Moment) async
 }

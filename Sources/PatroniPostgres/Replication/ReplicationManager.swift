@@ -176,16 +176,30 @@ struct ReplicationManager {
 
     /// Stops the WAL receiver, which flushes the received WAL before it exits. The receiver is signalled directly,
     /// because it might be blocked on a dead connection. The startup process is signalled repeatedly, because it can
-    /// miss the new settings.
+    /// miss the new settings. A server that has not applied them would start another receiver.
     func stopWALReceiver(by deadline: Moment) async throws(JobFailure) {
         try await follow(.nobody, restart: false)
         while time.now < deadline {
             guard let postmaster = tracker.postmaster else { throw JobFailure("PostgreSQL is not running") }
-            if await postmaster.terminateReceivers() == 0 { return }
-            try? tracker.reload()
+            if await postmaster.terminateReceivers() > 0 {
+                try? tracker.reload()
+            } else if await isTrue("pg_catalog.current_setting('primary_conninfo') = ''", by: deadline),
+                await postmaster.terminateReceivers() == 0
+            {
+                return
+            }
             await time.sleep(until: time.now + .milliseconds(10))
         }
-        throw JobFailure("timed out waiting for the WAL receiver to exit")
+        throw JobFailure("it has not exited, or PostgreSQL has not cleared primary_conninfo")
+    }
+
+    /// After a syntax error or an unknown parameter, PostgreSQL applies no setting at all.
+    func canReload(by deadline: Moment) async -> Bool {
+        await isTrue("EXISTS (SELECT FROM pg_catalog.pg_file_settings WHERE applied)", by: deadline)
+    }
+
+    private func isTrue(_ condition: String, by deadline: Moment) async -> Bool {
+        (try? await connections.statusInspector.query("SELECT \(condition)", by: deadline))?.first?[0] == "t"
     }
 
     func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamingFailure? {

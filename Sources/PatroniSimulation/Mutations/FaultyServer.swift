@@ -192,6 +192,7 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
     func terminateSessionsBlockingReplay(by deadline: Moment) async {
         await inner.terminateSessionsBlockingReplay(by: deadline)
     }
+    func canReload(by deadline: Moment) async -> Bool { await inner.canReload(by: deadline) }
     func reconnectWALReceiverNow() async { await inner.reconnectWALReceiverNow() }
     func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamingFailure? {
         await inner.streamObstacle(from: upstream, by: deadline)

@@ -25,6 +25,7 @@ extension SimulatedServer {
     func waitForExit() async {}
     func suspendSessions() async -> Bool { false }
     func resumeSessions() async {}
+    func canReload(by deadline: Moment) async -> Bool { true }
     func hasRunningProcesses() async -> Bool { false }
     func resumeReplay(by deadline: Moment) async {}
     func prewarm(_ replicas: [Member], by deadline: Moment) async {}
