@@ -77,6 +77,13 @@ package struct WALReader {
         return start + pageHeaders + UInt64(cursor.next(UInt32.self)) > end.rawValue
     }
 
+    /// Returns the LSN up to which the pages of the record at ``position`` exist, or ``position`` if no record begins there.
+    package mutating func endOfWrittenPart() -> LSN {
+        var lsn = position.rawValue
+        _ = assembleRecord(at: &lsn)
+        return LSN(lsn)
+    }
+
     /// Skips damaged or missing WAL by moving to the next page whose first record is valid. Returns false, without
     /// moving, if no such page begins before `limit`.
     package mutating func skipGap(before limit: LSN) -> Bool {

@@ -157,13 +157,15 @@ package struct StandbyProgress: Sendable, Hashable, Codable {
     package var endOfLocalWAL: LSN?
     /// The last complete record in `pg_wal`. It is nil if the replay has reached ``position``, or if WAL is still arriving.
     package var lastRecord: LastWALRecord?
+    /// How far a former primary had written its WAL, including an incomplete last record. It can have published that LSN.
+    package var endOfWrittenWAL: LSN?
     /// Whether the replay is waiting for a conflicting query to end.
     package var isReplayBlocked: Bool?
 
     private enum CodingKeys: String, CodingKey {
         case received, replayed, replicationState, upstream, isReplayPaused, replayedTimestamp, latestUpstreamLSN =
             "latestUpstreamEnd"
-        case endOfLocalWAL, isReplayBlocked, lastRecord
+        case endOfLocalWAL, isReplayBlocked, lastRecord, endOfWrittenWAL
     }
 
     package init(

@@ -75,7 +75,9 @@ extension Election {
         own.parentTimeline = observation.lastTimelineSwitch?.timeline
         own.hasConflictingTimeline = situation.hasConflictingTimeline
         own.wasRestoredWithoutLeader = observation.wasRestoredWithoutLeader == true
-        own.isExemptFromLagLimit = situation.isRestoredToEarlierPoint
+        let written = situation.runningServer?.standby?.endOfWrittenWAL
+        own.isExemptFromLagLimit =
+            situation.isRestoredToEarlierPoint || written.map { $0 >= required.leaderLSN } == true
         own.isAwaitingSnapshot = situation.server.loginRefusal?.isAwaitingSnapshot == true
         own.isRebuilding = observation.backupReplayTarget.map { situation.ownLSN < $0 } ?? false
         if case .watchdogUnusable? = own.obstacle {

@@ -28,7 +28,10 @@ package struct RecoverySettings: Sendable, Hashable {
     static let standbyLeaderParameter = "patroni.standby_leader"
 
     /// Makes the server replay `pg_wal` without the archive and without a delay. An empty value also overrides included files.
-    mutating func isolate() { (parameters["restore_command"], parameters["recovery_min_apply_delay"]) = ("", "0") }
+    mutating func isolate() {
+        (parameters["restore_command"], parameters["recovery_min_apply_delay"]) = ("", "0")
+        if upstream == nil { parameters["primary_conninfo"] = "" }
+    }
 }
 
 /// The host of a standby cluster's source that comes first in `primary_conninfo`.

@@ -38,6 +38,18 @@ package struct WALDirectory: WALSource, Sendable {
 
     package var segmentSize: UInt64 { header.segmentSize }
 
+    /// Returns whether valid records lead from the segment that contains `start` to `end`. One record can span that whole range.
+    static func isIntact(from start: LSN, to end: LSN, on timelines: [Timeline], in path: FilePath) -> Bool {
+        guard let files = try? WALDirectory(path, timelines: timelines) else { return false }
+        let segment = files.segment(of: start)
+        return [segment, segment &- 1].contains { first in
+            guard first <= segment, var reader = WALReader(files.header, files, firstAfter: files.start(of: first))
+            else { return false }
+            while reader.position < end, reader.next() != nil {}
+            return reader.position >= end
+        }
+    }
+
     package func segment(of position: LSN) -> UInt64 { position.rawValue / segmentSize }
     package func start(of segment: UInt64) -> LSN { LSN(segment * segmentSize) }
 

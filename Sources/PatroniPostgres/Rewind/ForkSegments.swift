@@ -4,7 +4,6 @@ import PatroniClusterModel
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
-import PatroniWAL
 import SystemPackage
 
 /// After a timeline switch, a replica streams the segment of the fork again from its start, into a file of the new timeline.
@@ -38,25 +37,13 @@ enum ForkSegments {
             }
             let differing = chunks.filter { read($0, of: source) != read($0, of: target) }
             // The parent's file is the incomplete one if the segment has come from the archive.
-            guard !differing.isEmpty, isIntact(from: start, to: row.switchpoint, on: [parent], in: wal),
-                !isIntact(from: start, to: row.switchpoint, on: [timelines[index + 1], parent], in: wal)
+            guard !differing.isEmpty, WALDirectory.isIntact(from: start, to: row.switchpoint, on: [parent], in: wal),
+                !WALDirectory.isIntact(from: start, to: row.switchpoint, on: [timelines[index + 1], parent], in: wal)
             else { continue }
             for chunk in differing {
                 let bytes = try FileReading.readRange(of: source, from: chunk.offset, count: chunk.count)
                 try DurableFile.overwrite(target, at: chunk.offset, with: bytes)
             }
-        }
-    }
-
-    /// Reads each segment from the first of `timelines` that has it. One record can span the whole range.
-    private static func isIntact(from start: LSN, to end: LSN, on timelines: [Timeline], in wal: FilePath) -> Bool {
-        guard let files = try? WALDirectory(wal, timelines: timelines) else { return false }
-        let segment = files.segment(of: start)
-        return [segment, segment &- 1].contains { first in
-            guard first <= segment, var reader = WALReader(files.header, files, firstAfter: files.start(of: first))
-            else { return false }
-            while reader.position < end, reader.next() != nil {}
-            return reader.position >= end
         }
     }
 

@@ -183,6 +183,8 @@ package struct Rewind: Sendable {
             let result = try await binaries.run(
                 .postgres, arguments + ["template1"], environment: environment, by: deadline)
             if result.isSuccess { return nil }
+            // The login follows the recovery, and fails if the database does not exist.
+            if (try? await controlDataReader.read(by: deadline))?.state == .shutDown { return nil }
             logger.error("Crash recovery finished with \(result.termination): \(result.errorOutput)")
             return "crash recovery in single-user mode failed: \(result.errorSummary)"
         } catch { return error.description }

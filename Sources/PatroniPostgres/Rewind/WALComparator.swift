@@ -82,16 +82,31 @@ struct WALComparator {
             for range in WALRange.samples(from: part.begin, to: part.end, segmentSize: UInt64(size)) {
                 isEndEqual = false
                 // The leader's newest file is complete. On a replica, that file might still be arriving.
-                let copies = await readLocal(range, [part.timeline] + laterLocalTimelines, UInt64(size), by: deadline)
+                let timelines = [part.timeline] + laterLocalTimelines
+                let copies = await readLocal(range, timelines, UInt64(size), by: deadline)
                 guard !copies.isEmpty,
                     let other = try await readRemote(
                         range, laterLeaderTimelines.sorted(by: >) + [part.timeline], UInt64(size), by: deadline)
                 else { continue }
-                if !copies.contains(other) { return .different(at: range.start) }
-                isEndEqual = true
+                isEndEqual = copies.contains(other)
+                if !isEndEqual, await hasValidRecords(in: range, on: timelines) { return .different(at: range.start) }
             }
             return isEndEqual ? .equal : .unknown("the WAL of timeline \(part.timeline) is no longer available")
         } catch { return .unknown("\(error)") }
+    }
+
+    /// A file in which streaming has stopped differs from the leader's too, but then the replay has read another file.
+    private func hasValidRecords(in range: WALRange, on timelines: [Timeline]) async -> Bool {
+        let end = LSN(range.start.rawValue + UInt64(range.count))
+        return await offPool { [walDirectory] in
+            // The previous segment can belong to an earlier timeline.
+            let all =
+                timelines
+                + (HistoryFile.read(timelines[0], in: walDirectory)?.history.rows.map(\.timeline) ?? []).reversed()
+            return timelines.contains {
+                WALDirectory.isIntact(from: range.start, to: end, on: [$0] + all, in: walDirectory)
+            }
+        }
     }
 
     /// Returns the range from each file in which it ends on a page of the current WAL. After a segment switch, the rest of a recycled file can

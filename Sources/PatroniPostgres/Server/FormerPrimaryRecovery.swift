@@ -7,6 +7,7 @@ import PatroniHA
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import PatroniWAL
 import SystemPackage
 
 /// A primary does not maintain the minimum recovery point in `pg_control`. If it crashes before its first checkpoint, its pages
@@ -28,6 +29,8 @@ final class FormerPrimaryRecovery {
     private var attempt: PendingValue<Bool>?
     /// The postmaster whose replay has been verified, where its WAL ends, and whether it must read the archive before an election.
     private var verified: (pid: Int32, end: LSN, needsArchive: Bool, at: Moment)?
+    /// See ``StandbyProgress/endOfWrittenWAL``.
+    private var endOfWrittenWAL: LSN?
     /// The result of the last comparison since the server was a primary.
     private var hasDiverged: Bool?
     /// Where the WAL has diverged from the leader's history, if that is known.
@@ -129,6 +132,16 @@ final class FormerPrimaryRecovery {
     /// Verifies the replay if that is possible. Returns `status`, or `.starting` until that has been determined, because
     /// PostgreSQL can accept connections before it has replayed its own WAL. A server whose restart is due is starting too.
     func advance(_ status: ServerStatus, by deadline: Moment) async -> ServerStatus {
+        let result = await advanceVerification(status, by: deadline)
+        guard var running = result.running, var progress = running.standby, let verified,
+            verified.pid == base.tracker.runningPostmaster?.pid
+        else { return result }
+        progress.endOfWrittenWAL = endOfWrittenWAL
+        running.recovery = .standby(progress)
+        return .running(running)
+    }
+
+    private func advanceVerification(_ status: ServerStatus, by deadline: Moment) async -> ServerStatus {
         guard let running = status.running, let pid = base.tracker.runningPostmaster?.pid else { return status }
         if running.isPrimary {
             (hasDiverged, fork, rejectedArchive, verified, hasShorterArchivedSegment) = (nil, nil, nil, nil, false)
@@ -198,9 +211,19 @@ final class FormerPrimaryRecovery {
         guard await recordMinimumRecoveryPoint(end, canConnect: running.loginRefusal == nil) else { return false }
         var needsArchive = true
         if hasDiverged == nil, let own = running.timeline { needsArchive = await examineArchive(after: end, on: own) }
+        if verified?.pid != pid { endOfWrittenWAL = await findEndOfWrittenWAL(after: end, on: running.timeline) }
         guard hasDiverged != true, base.tracker.runningPostmaster?.pid == pid else { return false }
         verified = (pid, end, needsArchive, base.time.now)
         return true
+    }
+
+    private func findEndOfWrittenWAL(after end: LSN, on timeline: Timeline?) async -> LSN? {
+        let wal = ServerFiles(base.instance.settings).walDirectory
+        return await offPool {
+            guard let timeline, let files = try? WALDirectory(wal, timelines: [timeline]) else { return nil }
+            var reader = WALReader(files.header, files, from: end)
+            return reader.endOfWrittenPart()
+        }
     }
 
     /// Compares the WAL with the history in the archive, and returns whether later WAL was found there. A failed lookup is
