@@ -15,6 +15,17 @@ import Testing
             }
     }
 
+    private static func written(upTo end: UInt64) -> Observation {
+        restored("no recovery target specified").with {
+            guard var running = $0.server.running, var progress = running.standby else { return }
+            progress.endOfWrittenWAL = LSN(end)
+            running.recovery = .standby(progress)
+            ($0.server, $0.lastClusterWithLeader) = (
+                .running(running), Observation.standby.unlocked.lastClusterWithLeader
+            )
+        }
+    }
+
     private static func refused(_ sentence: String, _ observation: Observation) -> Row {
         Row(
             sentence, observation, fires: "leader-race/too-far-behind",
@@ -25,6 +36,10 @@ import Testing
         Row(
             "the timeline began at a recovery target", restored("before 2026-12-17 03:14:00+00"),
             fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
+        Row(
+            "the published LSN lies inside the last record that a former primary has begun", written(upTo: 9_000_100),
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
+        refused("a snapshot of the primary ends before the published LSN", written(upTo: 9_000_000)),
         refused("the timeline began with a plain promotion", restored("no recovery target specified")),
         refused("a leader has recorded the timeline", restored("before LSN 0/32").history(2)),
         refused(
