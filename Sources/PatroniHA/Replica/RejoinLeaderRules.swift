@@ -215,9 +215,18 @@ enum RejoinLeaderRules {
         case .none:
             FollowerRules.shouldStream(situation)
                 && !situation.hasElapsed(
-                    lessThan: situation.settings.ttl, since: situation.ruleState.divergenceCheckedAt)
+                    lessThan: hasReplayedBeyondFork(situation)
+                        ? situation.settings.loopWait / 2 : situation.settings.ttl,
+                    since: situation.ruleState.divergenceCheckedAt)
         case .diverged, .rewindFailed: false
         }
+    }
+
+    /// A replica can replay such WAL from `pg_wal` after it has been compared.
+    private static func hasReplayedBeyondFork(_ situation: Situation) -> Bool {
+        guard let server = situation.runningServer, let replayed = server.standby?.replayed else { return false }
+        return situation.cluster?.history?.rows.contains { $0.timeline == server.timeline && $0.switchpoint < replayed }
+            == true
     }
 
     /// The delay before an inconclusive comparison is retried. It is longer for a running replica in a standby cluster,

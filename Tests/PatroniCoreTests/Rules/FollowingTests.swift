@@ -261,6 +261,10 @@ import Testing
             memory: { $0.found(.none, secondsAgo: 30) }, fires: "following/compare",
             then: .begins(.checkDivergence(from: "alpha"))),
         Row(
+            "it has replayed beyond the fork since the comparison", broken.history(2),
+            memory: { $0.found(.none, secondsAgo: 6) }, fires: "following/compare",
+            then: .begins(.checkDivergence(from: "alpha"))),
+        Row(
             "one that replays the archive only is not expected to stream", broken.tagged("nostream"),
             memory: { $0.found(.none, secondsAgo: 30) }, fires: "following/no-action",
             then: .settles(.following(leader: "alpha"))),
