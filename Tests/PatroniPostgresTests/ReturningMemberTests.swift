@@ -77,6 +77,12 @@ import Testing
         }
     }
 
+    @Test func `a tool outlives the reader of its progress`() async throws {
+        let tool = OrphanedTool.shellArguments(running: "/bin/sh", ["-c", "sleep 0.2; echo progress; echo done >&2"])
+        let run = ProgramRun(["/bin/sh", "-c", #""$@" | true"#, "sh", "/bin/sh"] + tool)
+        #expect(try await run.result(by: soon()).errorOutput.contains("done"))
+    }
+
     @Test func `a standby that ignores reloads does not confirm that it has stopped replicating`() async throws {
         try await withPair { _, standby in
             let replication = try await standby.database().server.replication

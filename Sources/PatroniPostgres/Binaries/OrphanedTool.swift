@@ -21,6 +21,12 @@ struct OrphanedTool: Sendable, Hashable, CustomStringConvertible {
         """
     }
 
+    /// The arguments with which `/bin/sh` runs a tool that reports its progress. Without its agent, such a tool would be killed
+    /// by SIGPIPE at the next report.
+    static func shellArguments(running executable: String, _ arguments: [String]) -> [String] {
+        ["-c", #"trap '' PIPE; exec "$0" "$@""#, executable] + arguments
+    }
+
     /// Returns a pg_basebackup, pg_rewind or initdb process that is working on the data directory, or nil if there is
     /// none. Call this only before the current agent process has started any of these tools.
     static func find(

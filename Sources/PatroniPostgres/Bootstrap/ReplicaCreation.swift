@@ -165,7 +165,8 @@ package struct ReplicaCreation: Sendable {
             try await removeDataDirectory()
             for obstacle in await recordCloneStart(from: source, arguments) { logger.warning("\(obstacle)") }
             progress?.begin(.baseBackup)
-            let result = try await runTool(binaries.path(.baseBackup), arguments, environment) { [progress] line in
+            let words = OrphanedTool.shellArguments(running: binaries.path(.baseBackup), arguments)
+            let result = try await runTool("/bin/sh", words, environment) { [progress] line in
                 guard let (done, total) = Self.progress(inLine: line) else { return false }
                 progress?.record(done, of: total)
                 return true

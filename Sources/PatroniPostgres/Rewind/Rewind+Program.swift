@@ -51,6 +51,7 @@ extension Rewind {
     {
         var environment = await ServerConfiguration(server).writePassfileAndReturnEnvironment(for: source)
         environment["PGOPTIONS"] = SessionParameters(version: server.version).pgOptionsValue
+        (environment["LANG"], environment["LC_ALL"]) = ("C", "C")
         let text = source.withoutPassword().text(version: server.version)
         logger.info("running pg_rewind from \(Redaction.redactText(text))")
         // Allow a long timeout for reading `restore_command`, which can be slow on a busy host. Without that setting,
@@ -62,7 +63,8 @@ extension Rewind {
         while true {
             let run = try await marker.protect(from: timeline) { () async throws(ProgramError) -> ProgramResult in
                 try await binaries.run(
-                    .rewind, arguments, environment: environment, english: true,
+                    "/bin/sh", OrphanedTool.shellArguments(running: binaries.path(.rewind), arguments),
+                    environment: environment,
                     output: .captured(limit: Self.outputLimit), by: deadline)
             }
             guard case .success(let result) = run else { return run }
