@@ -11,6 +11,7 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniPostgres
 import PatroniSupport
+import SystemPackage
 
 struct AutomaticSwitchover: Sendable {
     /// Decides when a switchover is requested.
@@ -90,6 +91,11 @@ struct AutomaticSwitchover: Sendable {
     /// preference.
     private func candidates(_ snapshot: StatusSnapshot) async -> [Member] {
         guard !snapshot.settings.isPaused, let cluster = snapshot.cluster else { return [] }
+        let (directory, conditions) = (await readSettings().dataDirectory, snapshot.diagnosticConditions)
+        let replicated = Set(conditions.failoverSlots).union(conditions.permanentLogicalSlots.keys)
+        guard await offPool({ SlotsOnDisk(directory).logicalSlotNames }).allSatisfy(replicated.contains) else {
+            return []
+        }
         let request = FailoverRequest(leader: snapshot.name, candidate: nil)
         let check = await HandoverCheck(request, in: cluster, snapshot.settings) {
             await backend.fetchJSON(HandoverCheck.endpoint, from: $0)
@@ -107,8 +113,7 @@ struct AutomaticSwitchover: Sendable {
         let settings = await readSettings()
         let reserve = WALReserve(settings)
         guard await offPool({ reserve.isReleaseDue }) else { return nil }
-        // A switchover empties unlogged tables, whereas the space might return in time.
-        if await offPool({ DatabaseDirectories.mightHaveUnloggedRelations(in: settings.dataDirectory) }) { return nil }
+        if await offPool({ Self.hasDataThatNoReplicaKeeps(in: settings.dataDirectory) }) { return nil }
         guard let cluster = snapshot.cluster, let end = await backend.readPostgresStatus().status?.running?.position
         else { return nil }
         await time.sleep(until: time.now + .milliseconds(200))
@@ -124,6 +129,13 @@ struct AutomaticSwitchover: Sendable {
             }
         }
         return nil
+    }
+
+    /// A switchover would lose unlogged tables and risk the unarchived WAL, whereas the space might return in time. This call blocks.
+    static func hasDataThatNoReplicaKeeps(in directory: FilePath) -> Bool {
+        let statuses = try? FileReading.entryNames(in: directory.appending("pg_wal/archive_status"))
+        return statuses?.contains { $0.hasSuffix(".ready") } != false
+            || DatabaseDirectories.mightHaveUnloggedRelations(in: directory)
     }
 
     /// Returns whether a request was sent.

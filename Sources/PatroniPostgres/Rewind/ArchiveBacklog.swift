@@ -24,6 +24,9 @@ final class ArchiveBacklog {
     nonisolated static let unlimitedKeepSize = String(Int32.max)
     private static let pollInterval = Duration.seconds(5)
 
+    /// On a volume that is nearly full, the backlog is discarded if the archive has accepted no file for this long.
+    private static let outageTimeout = Duration.seconds(60)
+
     /// How long a file that a crash might have interrupted is retried, once no other file is pending.
     private static let interruptedFileTimeout = Duration.seconds(30)
 
@@ -34,6 +37,7 @@ final class ArchiveBacklog {
     private var attempt: Task<Void, Never>?
     private var ending: Ending?
     private var hasLoggedFailure = false
+    private var lastProgress = Moment(nanoseconds: 0)
     /// Whether the archive has accepted a later file or returned a copy of the interrupted one, and so is not just down.
     private var hasArchiveResponded = false
     /// The interrupted file, if it is the only one that a working archive has not accepted.
@@ -87,14 +91,16 @@ final class ArchiveBacklog {
         let files = archiver.files
         guard await offPool({ Self.exists(in: files) }) else { return }
         (ending, hasLoggedFailure, hasArchiveResponded, refused) = (nil, false, false, nil)
+        lastProgress = base.time.now
         while await !postmaster.process.waitForExit(by: base.time.now + Self.pollInterval, time: base.time) {
             if let (file, since) = refused, isPrimary || base.time.now - since >= Self.interruptedFileTimeout {
                 await setAside(file)
             }
             // A primary archives the files itself.
             if isPrimary { ending = .done }
-            if ending == nil, await offPool({ Self.isVolumeNearlyFull(files) }) {
-                ending = .abandoned("the volume is nearly full")
+            let isArchiveDown = base.time.now - lastProgress >= Self.outageTimeout
+            if ending == nil, isArchiveDown, await offPool({ Self.isVolumeNearlyFull(files) }) {
+                ending = .abandoned("the archive accepts no file, and the volume is nearly full")
             }
             if ending != nil {
                 if await release(files) { return }
@@ -130,7 +136,10 @@ final class ArchiveBacklog {
             let result = try? await archiver.result(of: command, for: file, by: .distantFuture)
             let isIdentical = result?.isSuccess == true ? true : await markDoneIfArchived(file)
             if isIdentical != nil { hasArchiveResponded = true }
-            if isIdentical == true { continue }
+            if isIdentical == true {
+                lastProgress = base.time.now
+                continue
+            }
             await recordFailure(result, on: file)
             guard file == interrupted else { return refused = nil }
             isInterruptedFileRefused = true
