@@ -65,11 +65,12 @@ package final class LostWALKeeper {
         return nil
     }
 
-    /// With synchronous replication, the commits that a failover loses were not acknowledged, and the new primary might be
-    /// waiting for this member. Replication between sites is asynchronous.
+    /// If every commit waits for a standby, those that a failover loses were not acknowledged, and the new primary might be
+    /// waiting for this member. Without strict mode, a primary can commit alone. Replication between sites is asynchronous.
     private var mustKeepUnsavedCommits: Bool {
         let (cluster, settings) = (instance.cluster, instance.settings)
-        let isAwaited = cluster.isSynchronous || settings.parameters["synchronous_standby_names"]?.string ?? "" != ""
+        let hasManualStandbys = settings.parameters["synchronous_standby_names"]?.string ?? "" != ""
+        let isAwaited = cluster.isSynchronous ? cluster.isSynchronousModeStrict : hasManualStandbys
         return settings.lostWAL.maximumTotalSize > 0 && (cluster.isStandbyCluster || !isAwaited)
     }
 
