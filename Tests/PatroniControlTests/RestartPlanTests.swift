@@ -173,6 +173,11 @@ import Testing
         #expect(result == row.expected)
     }
 
+    @Test func `a selection that keeps the leader has no switchover`() throws {
+        let steps = try RestartPlan(Self.healthy.survey(), RestartSelection(keepsLeader: true)).steps
+        #expect(steps.last == .restartLeader("pg1", because: .requested))
+    }
+
     @Test(arguments: [
         "max_prepared_transactions", "max_locks_per_transaction", "max_worker_processes", "max_wal_senders",
     ])

@@ -98,7 +98,8 @@ struct BackupSetupCommand: ControlCommand {
         if isNew || hasOwner { try await Self.claim(proposal, settings, isNew: isNew, in: view, session) }
         try await Self.store(proposal, in: view, session)
         if needsRestart {
-            try await RollingRestart(scope: view.scope, group: view.groupSelection.group, selection: .pending)
+            let selection = RestartSelection(isPendingOnly: true, keepsLeader: true)
+            try await RollingRestart(scope: view.scope, group: view.groupSelection.group, selection: selection)
                 .run(session, skipsPrompt: true)
         }
         let client = try session.backupClient(of: try await session.refresh(view).leaderForBackup())

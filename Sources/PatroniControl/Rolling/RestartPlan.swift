@@ -13,6 +13,8 @@ struct RestartSelection: Sendable, Hashable {
     var isPendingOnly = false
     /// A value of `server_version_num`. Only members with a lower version are restarted.
     var minimumVersion: Int?
+    /// Whether the leader is restarted without a switchover, which would lose unlogged tables and some logical slots.
+    var keepsLeader = false
 
     /// Whether the member has a selected name and role.
     func covers(_ member: RestartMember) -> Bool {
@@ -56,6 +58,7 @@ struct RestartPlan: Sendable, Hashable {
     enum InPlaceReason: Sendable, Hashable {
         case loweredLimits(Set<String>)
         case noCandidate
+        case requested
         case standbyCluster
     }
 
@@ -84,7 +87,9 @@ struct RestartPlan: Sendable, Hashable {
         }
         let waitingForLeader = replicas.filter { !$0.loweredLimits.isDisjoint(with: lowered) }
         if selection.requiresRestart(leader) {
-            steps.append(try Self.leaderStep(survey, restarted: Set(replicas.map(\.name)), lowered: lowered))
+            let step = try Self.leaderStep(survey, restarted: Set(replicas.map(\.name)), lowered: lowered)
+            let isReplaced = selection.keepsLeader && step == .switchOver(from: leader.name)
+            steps.append(isReplaced ? .restartLeader(leader.name, because: .requested) : step)
             steps += waitingForLeader.map { .restartReplica($0.name) }
         } else if !waitingForLeader.isEmpty {
             throw .primaryMustGoFirst(leader.name, lowered: lowered)
@@ -117,6 +122,7 @@ extension RestartPlan.Step {
         case .restartReplica(let name, _): "Restart replica \(name)"
         case .switchOver(let name): "Switch over, and restart \(name) as a replica"
         case .restartLeader(let name, .standbyCluster): "Restart standby leader \(name)"
+        case .restartLeader(let name, .requested): "Restart primary \(name)"
         case .restartLeader(let name, .noCandidate):
             "Restart primary \(name) without a switchover, because no replica is a suitable candidate"
         case .restartLeader(let name, .loweredLimits(let limits)):

@@ -64,7 +64,10 @@ struct RollingRestart {
             if case .restartReplica = step { continue }
             if !survey.settings.isStandbyCluster { terminal.printLine("     This step interrupts writes.") }
             if survey.leader.isTakingBackup { terminal.printLine("     This step cancels the running backup.") }
-            if case .switchOver = step { terminal.printLine("     Unlogged tables are empty after a switchover.") }
+            if case .switchOver = step {
+                terminal.printLine("     Unlogged tables are empty after a switchover.")
+                terminal.printLine("     Logical slots are lost, except permanent slots and failover slots.")
+            }
         }
     }
 
