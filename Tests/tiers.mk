@@ -26,7 +26,8 @@ skips = $(addprefix --skip ,$(1))
 # time out. The contract tests of the leader lock and the tests of a former primary mostly wait for timeouts.
 DCS_ROW = ^PatroniDCSTests ^TidyTests
 POSTGRES_ROW = ^PatroniPostgresTests ^PatroniControlTests
-REJOIN_ROW = $(addprefix ^PatroniPostgresTests.,FormerPrimaryTests/ RewindTests/ PartialRewindTests/ ReplicaLinkReplayTests/)
+REJOIN_ROW = $(addprefix ^PatroniPostgresTests.,FormerPrimaryTests/ RewindTests/ PartialRewindTests/ ReplicaLinkReplayTests/ \
+    ReturningMemberTests/)
 SIMULATION_ROW = ^SimulationTests ^PatroniAgentTests ^PatroniProvisioningTests
 REGULAR_ROWS = '$(call filters,$(SCENARIOS_1))' '$(call filters,$(SCENARIOS_2))' '$(call filters,$(SCENARIOS_3))' \
     '--filter StoreContractLeaderTests' \

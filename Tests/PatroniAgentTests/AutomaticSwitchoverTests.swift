@@ -1,6 +1,8 @@
 // When a leader that cannot serve the virtual IP or has a full volume requests a switchover.
 
+import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import Testing
 
 @testable import PatroniAgent
@@ -16,6 +18,15 @@ import Testing
             schedule.recordRequest(at: now)
             return true
         }
+    }
+
+    @Test func `unarchived WAL prevents the switchover of a full leader`() throws {
+        let data = FilePath("/tmp/patroni-switchover.\(UInt64.random(in: 0...UInt64.max))")
+        defer { try? FileTree.remove(data) }
+        for name in ["base", "pg_tblspc", "pg_wal/archive_status"] { try FileTree.create(data.appending(name)) }
+        #expect(!AutomaticSwitchover.hasDataThatNoReplicaKeeps(in: data))
+        try AtomicFile.write(data.appending("pg_wal/archive_status/000000010000000000000003.ready"), "")
+        #expect(AutomaticSwitchover.hasDataThatNoReplicaKeeps(in: data))
     }
 
     @Test func `a short outage causes no switchover`() {

@@ -27,15 +27,36 @@ struct AllowedNetworks: ParsableArguments {
                 HINT: Add the network of the database nodes, because they connect to each other.
                 """)
         }
+        Self.restrict(&settings, to: parsed)
+        return ["accept PostgreSQL connections only from this node and \(parsed.map(Self.text).joinedAsList("and"))"]
+    }
+
+    /// Admits only the networks from which a restored server accepted clients, unless the operator has specified others.
+    /// The members are admitted too, because they can be elsewhere. Returns whether the rules have changed.
+    static func inherit(from sourceRules: String, in settings: inout JSONObject) -> Bool {
+        let rules = sourceRules.split(whereSeparator: \.isNewline).map { $0.split(whereSeparator: \.isWhitespace) }
+        let addresses = rules.filter {
+            $0.count >= 5 && $0[0].hasPrefix("host") && $0[1] != "replication" && $0[2] != ServerAdoption.superuser
+                && !$0.contains("reject")
+        }.map { String($0[3]) }
+        let networks = addresses.compactMap(IPNetwork.init).unique
+        if addresses.contains("all") || networks.contains(where: { $0.prefixLength == 0 }) { return false }
+        let original = settings
+        restrict(&settings, to: networks)
+        if settings == original { return false }
+        settings.set(true, at: ["postgresql", "pg_hba_admits_members"])
+        return true
+    }
+
+    private static func restrict(_ settings: inout JSONObject, to networks: [IPNetwork]) {
         let rules = (settings["postgresql"]?["pg_hba"]).stringArray.flatMap { rule -> [String] in
             let words = rule.split(separator: " ")
             guard words.count == 5, words[3] == "all", words[4] != "reject" else { return [rule] }
-            return (["samehost"] + parsed.map(Self.text)).map {
+            return (["samehost"] + networks.map(text)).map {
                 (words[..<3] + [$0[...], words[4]]).joined(separator: " ")
             }
         }
         settings.set(JSON(strings: rules), at: ["postgresql", "pg_hba"])
-        return ["accept PostgreSQL connections only from this node and \(parsed.map(Self.text).joinedAsList("and"))"]
     }
 
     /// A repeated run cannot change the rules.

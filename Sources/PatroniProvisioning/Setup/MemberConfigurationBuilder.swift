@@ -65,7 +65,7 @@ struct MemberConfigurationBuilder: Sendable {
         let peerSettings = bundle.peerConfiguration
         var tree = JSONObject()
         let postgresKeys =
-            ["authentication", "use_unix_socket", "rewind"]
+            ["authentication", "use_unix_socket", "rewind", "pg_hba_admits_members"]
             + ["pg_hba", "pg_ident", "parameters"].flatMap(ServerRole.variants)
         let shared =
             [

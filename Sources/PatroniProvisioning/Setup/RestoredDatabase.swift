@@ -92,7 +92,7 @@ struct RestoredDatabase: Sendable {
             ], input: JSON(stringDictionary: sourceParameters).text())
     }
 
-    /// Returns the plan's settings with the limits that the restored data needs, such as `max_prepared_transactions`.
+    /// Returns the plan's settings with the source's networks, and the limits that the restored data needs.
     func settings() async throws(NodeError) -> JSONObject {
         let file = dataDirectory.appending(Self.sourceFilesName).appending(Self.parametersFileName)
         var (values, settings) = ((try? JSON.parse(OwnedFile.read(file))).stringDictionary, plan.settings)
@@ -103,6 +103,10 @@ struct RestoredDatabase: Sendable {
             }
         }
         InheritedParameters(values).apply(to: &settings)
+        let rules = try? OwnedFile.read(dataDirectory.appending(Self.sourceFilesName).appending("pg_hba.conf"))
+        if let rules, AllowedNetworks.inherit(from: rules, in: &settings) {
+            host.printLine("pg_hba admits only the members and the networks from which the source accepted clients.")
+        }
         return settings
     }
 }

@@ -66,6 +66,13 @@ struct ServerAdoption: Sendable {
         }
         let explicit = try await sql.run(AdoptedSettings.query)
         settings = AdoptedSettings(queryResult: try NodeError.catching { try JSON.parse(explicit) })
+        if let hiddenTrustRule {
+            throw NodeError(
+                """
+                cannot adopt the server: it would listen on all addresses, and admit other hosts without a password
+                HINT: Restrict or remove this rule in pg_hba.conf: \(hiddenTrustRule)
+                """)
+        }
     }
 
     /// The contents of the old configuration files in the data directory, keyed by file name. These files must be moved
@@ -96,6 +103,22 @@ struct ServerAdoption: Sendable {
         let directories = ["base", "pg_tblspc"].map { dataDirectory.appending($0).string }
         let search = ["-ignore_readdir_race", "-name", "*_init", "-print", "-quit"]
         return try await !tools.run(["find", "-L"] + directories + search).isEmpty
+    }
+
+    /// A `trust` rule that only `listen_addresses` keeps other hosts from using. A member listens on all addresses.
+    var hiddenTrustRule: String? {
+        let listen = generatedConfiguration["postgresql"]?["listen"]?.string ?? ""
+        if ["*:", "0.0.0.0:"].contains(where: listen.hasPrefix) { return nil }
+        return (generatedConfiguration["postgresql"]?["pg_hba"]).stringArray.first { rule in
+            let words = rule.split(whereSeparator: \.isWhitespace)
+            guard words.count >= 5, words[0].hasPrefix("host"), words.dropFirst(4).contains("trust") else {
+                return false
+            }
+            let localAddresses = [
+                "samehost", "localhost", "::1", "::1/128", "127.0.0.1", "127.0.0.1/32", "127.0.0.0/8",
+            ]
+            return !localAddresses.contains(String(words[3]))
+        }
     }
 
     var dataDirectory: FilePath { FilePath(generatedConfiguration["postgresql"]?["data_dir"]?.string ?? "") }
