@@ -54,6 +54,21 @@ import Testing
         #expect(count == 1)
     }
 
+    @Test func `a strict leader without a standby keeps the former leader listed across a restart of its agent`() async
+    {
+        let count = await promotions(mode: true, failingAt: nil) {
+            $0.dynamicConfiguration["synchronous_mode_strict"] = true
+            $0.totalDuration = .seconds(400)
+            $0.faults = [
+                PlannedFault(fault: .nodeCrash(2), start: .seconds(59), duration: .seconds(191)),
+                PlannedFault(fault: .nodeCrash(0), start: .seconds(60), duration: .seconds(190)),
+                PlannedFault(fault: .agentCrash(1), start: .seconds(150), duration: .seconds(2)),
+                PlannedFault(fault: .nodeCrash(1), start: .seconds(200), duration: .seconds(3600)),
+            ]
+        }
+        #expect(count == 2)
+    }
+
     /// Beta leads after the switchover, and is the first to return from an outage of all nodes.
     @Test(arguments: [true, "quorum"] as [JSON])
     func `in strict mode, the others elect a leader if the leader has returned alone and failed again`(mode: JSON) async

@@ -259,7 +259,8 @@ final class HeartbeatService {
     /// blocks any takeover that is based on the old version.
     private func rewriteSyncKey(isolation: isolated any Actor = #isolation) {
         let list = writeDeadlines.forSyncKey.takeoverList
-        let sync = SyncState(leader: list.leader, quorum: list.quorum, standbys: list.standbys, version: list.version)
+        var sync = SyncState(leader: list.leader, quorum: list.quorum, standbys: list.standbys, version: list.version)
+        if let known = cluster.lastKnown?.sync, known.version == list.version { sync.fallback = known.fallback }
         guard list.isLed(by: me), sync.version != nil, !isRewritingSyncKey else { return }
         isRewritingSyncKey = true
         Task {

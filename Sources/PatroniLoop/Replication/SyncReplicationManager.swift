@@ -179,8 +179,8 @@ final class SyncReplicationManager {
         let state = state.recording(settings.crossSiteMode)
         let outcome = await dcs.writeSync(state, ifVersion: version, by: lease.dcsRequestDeadline())
         syncPlanner.recordWrite(of: state, outcome)
-        await heartbeats.handleTakeoverListWrite(TakeoverList(state), outcome: outcome)
         if case .written(let written?) = outcome { cluster.recordWrite(state, version: written) }
+        await heartbeats.handleTakeoverListWrite(TakeoverList(state), outcome: outcome)
         return outcome
     }
 

@@ -58,7 +58,7 @@ package final class LostWALKeeper {
             guard mustKeepUnsavedCommits, divergedWAL.hasUnsavedCommits(after: fork) else { break }
             return """
                 it might have the only copy of acknowledged commits (\(divergedWAL.problems.joined(separator: "; "))). \
-                HINT: The agent retries until "postgresql.lost_wal" has room for their WAL. To discard them instead, \
+                HINT: If "postgresql.lost_wal" lacks room, correct that, and the agent tries again. To discard them, \
                 reinitialize this member or set "postgresql.lost_wal.size" to 0.
                 """
         }
