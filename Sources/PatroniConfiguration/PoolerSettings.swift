@@ -10,7 +10,7 @@ package struct PoolerSettings: Sendable, Equatable {
 
     private static let keys = [
         "member", "agent", "members", "poolers", "listen", "local", "ca", "server_ca", "socket", "target", "postgresql",
-        "restapi", "port", "patience", "called_off", "limit",
+        "restapi", "port", "patience", "called_off", "limit", "auth_user",
     ]
 
     /// The agent that uses this file without a setting of its own, as `SCOPE/NAME`.
@@ -30,6 +30,8 @@ package struct PoolerSettings: Sendable, Equatable {
     package var serverCAFile: FilePath?
     /// The socket directory of the PostgreSQL server on this node.
     package var localSocketDirectory: String?
+    /// Without a local server, the superuser in PgBouncer's `auth_file` as which the controller reads the primary's pg_hba.
+    package var authUser: String?
     package var consoleSocket: FilePath = "/var/run/postgresql/.s.PGSQL.6432"
     /// The file that `pgbouncer.ini` includes. The controller's other files are next to it.
     package var targetFile: FilePath = "/var/lib/pooler/primary.ini"
@@ -69,7 +71,7 @@ package struct PoolerSettings: Sendable, Equatable {
         func hosts(_ key: String) -> [String] {
             (values[key] ?? "").split(whereSeparator: \.isWhitespace).map(String.init)
         }
-        (member, agentConfiguration) = (values["member"], values["agent"])
+        (member, agentConfiguration, authUser) = (values["member"], values["agent"], values["auth_user"])
         (memberHosts, poolerHosts) = (hosts("members"), hosts("poolers"))
         (listenHost, localSocketDirectory) = (values["listen"], values["local"])
         (caFile, serverCAFile) = (values["ca"].map { FilePath($0) }, values["server_ca"].map { FilePath($0) })

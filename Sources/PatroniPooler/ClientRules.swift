@@ -22,12 +22,13 @@ enum ClientRules {
         SELECT json_agg(json_build_object('type', type, 'address', address, 'netmask', netmask,
          'admits', auth_method IN ('trust', 'password', 'md5', 'scram-sha-256') AND options IS NULL,
          'sameuser', 'sameuser' = ANY (database), 'samerole', database && '{samerole,samegroup}',
-         'databases', CASE WHEN 'all' <> ALL (database) THEN ARRAY(SELECT DISTINCT datname FROM pg_database, unnest(database) AS name
+         'databases', CASE WHEN 'all' <> ALL (database) THEN ARRAY(SELECT DISTINCT datname
+          FROM (SELECT datname FROM pg_database UNION SELECT 'pgbouncer') AS known, unnest(database) AS name
           WHERE datname !~ '[[:cntrl:]]' AND CASE left(name, 1) WHEN '/' THEN datname ~ substr(name, 2)
            ELSE datname = name AND name <> 'replication' END ORDER BY 1) END,
          'users', CASE WHEN 'all' <> ALL (user_name) THEN ARRAY(SELECT DISTINCT rolname FROM pg_authid AS role, unnest(user_name) AS name
-          WHERE rolcanlogin AND NOT rolsuper AND rolname !~ '[[:cntrl:]]' AND CASE left(name, 1) WHEN '/' THEN rolname ~ substr(name, 2)
-           WHEN '+' THEN pg_has_role(role.oid, to_regrole(quote_ident(substr(name, 2))), 'member')
+          WHERE rolcanlogin AND rolname !~ '[[:cntrl:]]' AND CASE left(name, 1) WHEN '/' THEN rolname ~ substr(name, 2)
+           WHEN '+' THEN NOT rolsuper AND pg_has_role(role.oid, to_regrole(quote_ident(substr(name, 2))), 'member')
            ELSE rolname = name END ORDER BY 1) END) ORDER BY ordinality)
         FROM pg_hba_file_rules() WITH ORDINALITY
         """
@@ -38,14 +39,15 @@ enum ClientRules {
             .filter { !["all", "samehost", "samenet"].contains($0) && !$0.hasPrefix(".") }.unique
     }
 
-    /// Returns nil if a line is invalid, because PostgreSQL then keeps its previous rules.
+    static func areValid(_ rules: [JSON]) -> Bool { rules.allSatisfy { $0["type"]?.string != nil } }
+
+    /// The text ends before an invalid line, which might have been meant to reject a client.
     static func text(of rules: [JSON], interfaces: [InterfaceAddress], addressesByHostName: [String: [IPAddress]] = [:])
-        -> String?
+        -> String
     {
-        if rules.contains(where: { $0["type"]?.string == nil }) { return nil }
         var named = addressesByHostName.mapValues { $0.map { IPNetwork($0) } }
         (named["samehost"], named["samenet"]) = (interfaces.map { IPNetwork($0.address) }, interfaces.map(\.subnet))
-        return rules.flatMap { lines(of: $0, named) }.joined()
+        return rules.prefix { areValid([$0]) }.flatMap { lines(of: $0, named) }.joined()
     }
 
     private static func lines(of rule: JSON, _ networksByName: [String: [IPNetwork]]) -> [String] {

@@ -1,4 +1,4 @@
-// Gives PgBouncer the roles, the pg_hba rules and the certificate of the PostgreSQL server on its node.
+// Gives PgBouncer the certificate of the PostgreSQL server on its node.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -9,43 +9,30 @@ import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 
-struct MirrorError: Error, CustomStringConvertible {
-    var description: String
-    var isServerDown = false
-}
-
 actor LocalServerMirror {
-    /// PgBouncer keeps clients logged in whose password has been rotated. Superusers and replication roles are therefore
-    /// left out.
     private static let query = """
         SELECT current_setting('data_directory') AS data, current_setting('ssl')::bool AS ssl,
          current_setting('ssl_cert_file') AS certificate, current_setting('ssl_key_file') AS key,
-         (SELECT json_object_agg(rolname, rolpassword) FROM pg_authid
-          WHERE rolcanlogin AND NOT rolsuper AND NOT rolreplication AND rolpassword LIKE 'SCRAM-SHA-256$%'
-           AND coalesce(rolvaliduntil > now(), true) AND rolname !~ '[[:cntrl:]]') AS roles,
-         (\(ClientRules.query)) AS rules
+         pg_is_in_recovery() AS replica
         """
 
     private let settings: PoolerSettings
     private let files: StateFiles
+    private let session: ServerSession
     private let time: any TimeSource
-    private var connection: SQLConnection?
-    private var secrets: [String: String] = [:]
-    private var addressesByHostName: [String: [IPAddress]] = [:]
-    private var hostsExpireAt = Moment(nanoseconds: 0)
     /// Nil until the server has been queried. The inner value is nil for a server without TLS.
     private var serverFiles: ServerTLSFiles??
     private var loadedCertificate: String?
     /// The contents of the certificate and the CAs that `verifyCertificate()` has last accepted.
     private var verifiedTexts: [String] = []
 
-    init(_ settings: PoolerSettings, time: any TimeSource) {
-        (self.settings, files, self.time) = (settings, StateFiles(settings), time)
+    init(_ settings: PoolerSettings, session: ServerSession, time: any TimeSource) {
+        (self.settings, files, self.session, self.time) = (settings, StateFiles(settings), session, time)
     }
 
-    /// Copies the roles and the rules. Returns nil if the files are unchanged, and otherwise the roles whose password has changed or expired.
-    func copyRoles() async throws(MirrorError) -> Set<String>? {
-        let row = try await queryServer()
+    /// Reads the server's TLS settings, and returns whether it is a replica.
+    func inspectServer() async throws(MirrorError) -> Bool {
+        let row = try await session.firstRow(of: Self.query)
         let data = FilePath(row["data"] ?? "")
         serverFiles = .some(
             row.bool("ssl")
@@ -53,33 +40,14 @@ actor LocalServerMirror {
                     certificate: data.pushing(FilePath(row["certificate"] ?? "")).string,
                     key: data.pushing(FilePath(row["key"] ?? "")).string, certificateAuthority: nil,
                     hasPassphraseCommand: false) : nil)
-        let roles = (try? JSON.parse(row["roles"] ?? "{}"))?.object?.pairs ?? []
-        let current = Dictionary(roles.map { ($0.key, $0.value.string ?? "") }) { $1 }
-        let previous = await offPool { [files] in (try? FileReading.text(files.roles)) ?? "" }
-        var hasChanged = try await update(files.roles, UserList.text(secrets: current, previous: previous))
-        if let rules = (try? JSON.parse(row["rules"] ?? ""))?.array,
-            let text = ClientRules.text(
-                of: rules, interfaces: InterfaceAddress.all, addressesByHostName: await resolveHosts(in: rules)),
-            try await update(files.clientRules, text)
-        {
-            hasChanged = true
-        }
-        defer { secrets = current }
-        return hasChanged ? Set(secrets.filter { current[$0.key] != $0.value }.keys) : nil
+        return row.bool("replica")
     }
 
-    /// As in PostgreSQL, a name that cannot be resolved matches no client, and only the resolver limits the time.
-    private func resolveHosts(in rules: [JSON]) async -> [String: [IPAddress]] {
-        let names = ClientRules.hostNames(in: rules)
-        if time.now >= hostsExpireAt || Set(names) != Set(addressesByHostName.keys) {
-            addressesByHostName = [:]
-            for name in names {
-                let found = await HostResolver.addresses(of: name, by: .distantFuture, time: time)
-                addressesByHostName[name] = found.sorted().compactMap { IPAddress($0) }
-            }
-            hostsExpireAt = time.now + .seconds(10)
-        }
-        return addressesByHostName
+    /// The port is checked too, so that a changed socket directory does not stop PgBouncer on all nodes.
+    func isServerDown(after error: MirrorError) async -> Bool {
+        guard error.connectFailure == .noServerListening else { return false }
+        let server = Endpoint(host: settings.listenHost ?? "127.0.0.1", port: settings.postgresPort)
+        return await SocketStream.probe(server, within: .seconds(2)) != nil
     }
 
     /// Returns whether PgBouncer must be reloaded. It also follows a rotation while the local server is down. Unusable
@@ -97,18 +65,21 @@ actor LocalServerMirror {
         }
         var hasChanged = false
         if !authorities.isEmpty {
-            hasChanged = try await update(files.trustedCAs, authorities.map(\.text).joined(separator: "\n"))
+            hasChanged = try await StateFiles.update(
+                files.trustedCAs, to: authorities.map(\.text).joined(separator: "\n"))
         }
         guard let serverFiles else { return hasChanged }
         let common = await commonSettings()
-        guard let serverFiles else { return try await update(files.includedSettings, common) || hasChanged }
+        guard let serverFiles else {
+            return try await StateFiles.update(files.includedSettings, to: common) || hasChanged
+        }
         let (problem, certificate) = await offPool {
             (PostgresTLSCheck(serverFiles).unusableReason(), try? FileReading.text(FilePath(serverFiles.certificate)))
         }
         if let problem { throw MirrorError(description: problem) }
         let isRenewed = exchange(&loadedCertificate, with: certificate).map { $0 != certificate } == true
-        return try await update(
-            files.includedSettings, common + tlsSettings(serverFiles, verifies: !authorities.isEmpty))
+        return try await StateFiles.update(
+            files.includedSettings, to: common + tlsSettings(serverFiles, verifies: !authorities.isEmpty))
             || hasChanged
             || isRenewed
     }
@@ -156,56 +127,5 @@ actor LocalServerMirror {
             server_tls_sslmode = \(verifies ? "verify-ca" : "prefer")
 
             """
-    }
-
-    private func queryServer() async throws(MirrorError) -> SQLRow {
-        let deadline = time.now + .seconds(5)
-        if await connection?.isOpen != true {
-            let login = try await login()
-            do throws(SQLError) { connection = try await SQLConnection.open(login, by: deadline, time: time) } catch {
-                // The port is checked too, so that a changed socket directory does not stop PgBouncer on all nodes.
-                var isDown = false
-                if case .cannotConnect(.noServerListening, _) = error {
-                    let server = Endpoint(host: settings.listenHost ?? "127.0.0.1", port: settings.postgresPort)
-                    isDown = await SocketStream.probe(server, within: .seconds(2)) != nil
-                }
-                throw MirrorError(description: "\(error)", isServerDown: isDown)
-            }
-        }
-        let row: SQLRow?
-        do throws(SQLError) { row = try await connection?.query(Self.query, by: deadline).first } catch {
-            throw MirrorError(description: "\(error)")
-        }
-        guard let row else { throw MirrorError(description: "the query returned no row") }
-        return row
-    }
-
-    /// The agent's configuration is read for each connection, because its passwords can be rotated.
-    private func login() async throws(MirrorError) -> ConnectionString {
-        var login: ConnectionString = [
-            "host": settings.localSocketDirectory ?? "", "port": String(settings.postgresPort), "user": "postgres",
-            "dbname": "postgres",
-        ]
-        do throws(ConfigurationError) {
-            let agent = try await offPool { [settings] () throws(ConfigurationError) in try settings.loadAgent() }
-            login = agent?.postgres.agentConnection ?? login
-        } catch { throw MirrorError(description: "\(error)") }
-        login["application_name"] = "pooler"
-        return login
-    }
-
-    private func update(_ file: FilePath, _ text: String) async throws(MirrorError) -> Bool {
-        do throws(FileError) {
-            return try await offPool { () throws(FileError) in try StateFiles.update(file, text) }
-        } catch { throw MirrorError(description: "\(error)") }
-    }
-}
-
-extension PoolerSettings {
-    /// This call blocks.
-    func loadAgent() throws(ConfigurationError) -> AgentConfiguration? {
-        guard let agentConfiguration else { return nil }
-        let loader = ConfigurationLoader(path: agentConfiguration, environment: ProcessEnvironment.read())
-        return try LayeredConfiguration(loader: loader, loaded: try loader.load(), at: .current).local
     }
 }

@@ -61,6 +61,14 @@ package struct PgBouncer: Sendable {
         }
     }
 
+    /// Closes each server connection to the database when its transaction has ended.
+    func reconnect(to database: String) async throws(ConsoleError) {
+        try await Console.session(at: socket) { console throws(ConsoleError) in
+            try await waitForLogins(console)
+            try await console.run("RECONNECT \(database.doubleQuoted)")
+        }
+    }
+
     func shutDown() async throws(ConsoleError) {
         do throws(ConsoleError) {
             try await Console.session(at: socket) { console throws(ConsoleError) in try await console.begin("SHUTDOWN")
@@ -109,7 +117,7 @@ package struct PgBouncer: Sendable {
         }
     }
 
-    /// `PAUSE` and `RELOAD` abort the server logins that are in progress. PgBouncer counts those as failed, and then
+    /// `PAUSE`, `RELOAD` and `RECONNECT` abort the server logins that are in progress. PgBouncer counts those as failed, and then
     /// disconnects clients with "server login has been failing".
     private func waitForLogins(_ console: Console) async throws(ConsoleError) {
         try await wait(on: console, within: .seconds(1)) { $0["state"] == "new" }

@@ -34,6 +34,8 @@ package actor PoolerController {
     /// The announcements that wait for PgBouncer to be paused.
     private var announcements: [PendingValue<Void>] = []
     private var needsReload = false
+    /// PgBouncer gets no route while it has no rules, so that its pod does not become ready and reject every client.
+    private var awaitsRules: Bool
     private var changedPasswords = ChangedPasswords()
     /// The last error of each periodic activity.
     private var failures: [String: (reason: String, since: Moment)] = [:]
@@ -46,6 +48,8 @@ package actor PoolerController {
         (self.settings, self.time, self.log, files) = (settings, time, log, StateFiles(settings))
         pgBouncer = PgBouncer(socket: settings.consoleSocket, time: time)
         applier = RouteApplier(pgBouncer, files, log: log)
+        let rules = (try? FileReading.text(files.clientRules)) ?? ""
+        awaitsRules = settings.authUser != nil && rules.isEmpty
         routing = Routing(
             settings, target: files.readTarget(), isStopped: !FileReading.exists(files.target), at: time.now)
     }
@@ -65,7 +69,11 @@ package actor PoolerController {
             }
         } catch { throw PoolerError(description: "\(error)") }
         Task { await followMembers() }
-        if settings.hasLocalServer { Task { await mirrorLocalServer() } }
+        if settings.hasLocalServer {
+            Task { await mirrorLocalServer() }
+        } else if settings.authUser != nil {
+            Task { await mirrorRules() }
+        }
         while true {
             onProgress()
             event = PendingValue()
@@ -88,7 +96,7 @@ package actor PoolerController {
             targetTask = (target, Task { await watch(target) })
         }
         await attempt("update PgBouncer") { () throws(RouteError) in
-            try await applier.apply(route, isPlanned: !waiting.isEmpty)
+            try await applier.apply(awaitsRules ? .undecided : route, isPlanned: !waiting.isEmpty)
         }
         for announcement in waiting { announcement.resolve(()) }
         guard case .serving = route, needsReload else { return }
@@ -189,22 +197,21 @@ package actor PoolerController {
         }
     }
 
-    // MARK: The local server
+    // MARK: Roles and certificates
 
     private func mirrorLocalServer() async {
-        let mirror = LocalServerMirror(settings, time: time)
+        let session = ServerSession(to: nil, settings, time: time)
+        let mirror = LocalServerMirror(settings, session: session, time: time)
+        let access = AccessMirror(settings, local: session, pgBouncer: pgBouncer, log: log)
         while true {
-            var isRunning = true
-            await attempt("read the roles") { () throws(MirrorError) in
-                do throws(MirrorError) {
-                    guard let roles = try await mirror.copyRoles() else { return }
-                    changedPasswords.record(roles)
-                    needsReload = true
-                } catch {
-                    isRunning = !error.isServerDown
+            var (isRunning, isReplica) = (true, true)
+            await attempt("query the local server") { () throws(MirrorError) in
+                do throws(MirrorError) { isReplica = try await mirror.inspectServer() } catch {
+                    isRunning = await !mirror.isServerDown(after: error)
                     throw error
                 }
             }
+            await copyAccess(with: access, fromLocalServer: !isReplica)
             await attempt("load the certificates") { () throws(MirrorError) in
                 if try await mirror.copyTLS() { needsReload = true }
             }
@@ -217,6 +224,28 @@ package actor PoolerController {
             }
             await disconnectLockedOutClients()
             await time.sleep(until: time.now + .seconds(1))
+        }
+    }
+
+    private func mirrorRules() async {
+        let access = AccessMirror(
+            settings, local: ServerSession(to: nil, settings, time: time), pgBouncer: pgBouncer, log: log)
+        while true {
+            await copyAccess(with: access, fromLocalServer: false)
+            await time.sleep(until: time.now + (awaitsRules ? .milliseconds(300) : .seconds(1)))
+        }
+    }
+
+    /// A replica is not the source, because its roles can be out of date, and its rules can differ.
+    private func copyAccess(with access: AccessMirror, fromLocalServer isLocal: Bool) async {
+        let primary = isLocal ? nil : memberTasks.keys.first { $0.server == routing.target }
+        guard isLocal || primary != nil && route != .paused else { return }
+        await attempt("read the roles") { () throws(MirrorError) in
+            let changed = try await access.copyRoles(of: primary)
+            awaitsRules = false
+            guard let changed else { return }
+            changedPasswords.record(changed)
+            needsReload = true
         }
     }
 

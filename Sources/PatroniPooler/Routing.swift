@@ -108,7 +108,7 @@ struct Routing: Sendable {
     mutating func route(at now: Moment) -> Route {
         if lacksLocalServer {
             (confirmation, pause) = (nil, nil)
-            stopReason = "the local PostgreSQL is not running, so the roles might be out of date"
+            stopReason = "the local PostgreSQL is not running"
         } else if let best = bestCandidate(at: now) {
             if best.server != target { isTargetReachable = nil }
             (target, confirmation, confirmedAt, pause, stopReason) = (best.server, best, best.reportedAt, nil, nil)

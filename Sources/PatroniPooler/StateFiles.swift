@@ -7,7 +7,7 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// All methods block.
+/// The synchronous methods block.
 package struct StateFiles: Sendable {
     /// PgBouncer cannot start while this file is missing, which it is after a boot.
     package let target: FilePath
@@ -59,6 +59,13 @@ package struct StateFiles: Sendable {
         if (try? FileReading.text(file, limit: 1 << 28)) == text { return false }
         try AtomicFile.write(file, text)
         return true
+    }
+
+    /// Like ``update(_:_:)``, but does not block.
+    static func update(_ file: FilePath, to text: String) async throws(MirrorError) -> Bool {
+        do throws(FileError) { return try await offPool { () throws(FileError) in try update(file, text) } } catch {
+            throw MirrorError(description: "\(error)")
+        }
     }
 
     private static func databaseEntry(_ server: Endpoint) -> String { "* = host=\(server.host) port=\(server.port)\n" }

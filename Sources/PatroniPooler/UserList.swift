@@ -11,6 +11,13 @@ enum UserList {
     /// An entry is needed only until PgBouncer has loaded it. The limit bounds the file if roles are short-lived.
     private static let revokedRoleLimit = 1000
 
+    static func secret(of role: String, in text: String) -> String? {
+        let start = role.doubleQuoted + " \""
+        return text.split(separator: "\n").first { $0.hasPrefix(start) }.map {
+            String($0.dropFirst(start.count).dropLast().replacing("\"\"", with: "\""))
+        }
+    }
+
     /// PgBouncer 1.25 and later keep accepting a role whose line has disappeared. A role of the `previous` text that is
     /// not in `secrets` therefore stays, with a secret that no password matches.
     static func text(secrets: [String: String], previous: String) -> String {

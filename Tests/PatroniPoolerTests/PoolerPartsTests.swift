@@ -37,9 +37,9 @@ import Testing
                 ["address": ".example.com", "admits": false],
                 "host all all 0.0.0.0/0 reject\nhost all all ::/0 reject\n"
             ),
-            (["type": .null], nil),
-        ] as [(JSONObject, String?)])
-    func `a rule admits no client that PostgreSQL rejects`(fields: JSONObject, expected: String?) throws {
+            (["type": .null], ""),
+        ] as [(JSONObject, String)])
+    func `a rule admits no client that PostgreSQL rejects`(fields: JSONObject, expected: String) throws {
         let rule = JSONObject([("type", "host"), ("admits", true)]).patched(with: fields)
         let interface = InterfaceAddress(
             interface: "eth0", address: try #require(IPAddress("10.1.0.5")), prefixLength: 24)
@@ -56,6 +56,11 @@ import Testing
         #expect(revoked.contains(#""a "" b" "SCRAM-SHA-256$"#) && !revoked.contains("second"))
         #expect(UserList.text(secrets: ["app": "first"], previous: revoked) == revoked)
         #expect(UserList.text(secrets: both, previous: revoked) == original)
+    }
+
+    @Test func `a password is read from the user list`() {
+        let text = UserList.text(secrets: ["a": "other", "a b": "it is \"so\""], previous: "")
+        #expect(UserList.secret(of: "a b", in: text) == "it is \"so\"" && UserList.secret(of: "b", in: text) == nil)
     }
 
     @Test func `short-lived roles do not grow the user list without a limit`() {

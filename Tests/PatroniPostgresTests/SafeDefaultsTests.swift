@@ -36,7 +36,7 @@ import Testing
             $0.hbaLines = [
                 "host all +staff 10.0.0.7/24 reject", "host sameuser,postgres,replication app 10.1.0.0 255.255.0.0 md5",
                 "host all +none all trust", "hostssl none all all md5", "host all all 10.2.0.0/16 ident",
-                "host all all 127.0.0.1/32 trust",
+                "hostnossl pgbouncer admin 10.3.0.0/16 reject", "host all all 127.0.0.1/32 trust",
             ]
         }
         try await withMembers(member) {
@@ -48,9 +48,29 @@ import Testing
                     host all "app" 10.0.0.0/24 reject
                     host "postgres",sameuser "app" 10.1.0.0/16 scram-sha-256
                     host all all 10.2.0.0/16 reject
+                    hostnossl "pgbouncer" "admin" 10.3.0.0/16 reject
                     host all all 127.0.0.1/32 scram-sha-256
 
                     """)
+        }
+    }
+
+    @Test func `a session is listed once its role can no longer connect`() async throws {
+        let member = try TestMember("revoke")
+        try await withMembers(member) {
+            try await member.bootstrap()
+            try await member.value("CREATE ROLE app LOGIN PASSWORD 'secret'")
+            let (time, port) = (SystemClock(), String(member.server.settings.port))
+            let login: ConnectionString = [
+                "host": "127.0.0.1", "port": port, "user": "app", "password": "secret", "dbname": "postgres",
+            ]
+            let session = try await SQLConnection.open(login, by: time.now + .seconds(60), time: time)
+            let pid = try await session.query("SELECT pg_backend_pid()", by: time.now + .seconds(60)).first?[0]
+            let revoked = "SELECT revoked ->> 0 FROM (\(AccessMirror.query)) AS access"
+            #expect(try await member.value(revoked) == nil)
+            try await member.value("REVOKE CONNECT ON DATABASE postgres FROM PUBLIC")
+            #expect(try await member.value(revoked) == pid)
+            await session.close()
         }
     }
 
