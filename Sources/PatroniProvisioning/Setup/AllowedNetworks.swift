@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import PatroniPlatform
+import PatroniPostgres
 import PatroniSupport
 
 struct AllowedNetworks: ParsableArguments {
@@ -27,36 +28,31 @@ struct AllowedNetworks: ParsableArguments {
                 HINT: Add the network of the database nodes, because they connect to each other.
                 """)
         }
-        Self.restrict(&settings, to: parsed)
+        Self.restrict(&settings, to: parsed.map(Self.text))
         return ["accept PostgreSQL connections only from this node and \(parsed.map(Self.text).joinedAsList("and"))"]
     }
 
-    /// Admits only the networks from which a restored server accepted clients, unless the operator has specified others.
+    /// Admits only the addresses from which the source of the data accepts clients, unless the operator has specified others.
     /// The members are admitted too, because they can be elsewhere. Returns whether the rules have changed.
-    static func inherit(from sourceRules: String, in settings: inout JSONObject) -> Bool {
-        let rules = sourceRules.split(whereSeparator: \.isNewline).map { $0.split(whereSeparator: \.isWhitespace) }
-        let addresses = rules.filter {
-            $0.count >= 5 && $0[0].hasPrefix("host") && $0[1] != "replication" && $0[2] != ServerAdoption.superuser
-                && !$0.contains("reject")
-        }.map { String($0[3]) }
-        let networks = addresses.compactMap(IPNetwork.init).unique
-        if addresses.contains("all") || networks.contains(where: { $0.prefixLength == 0 }) { return false }
+    static func inherit(from sourceRules: [HBARule], superuser: String, in settings: inout JSONObject) -> Bool {
+        let rules = sourceRules.filter { $0.admits && $0.database != "replication" && $0.user != superuser }
+        if rules.contains(where: \.isForEveryAddress) { return false }
         let original = settings
-        restrict(&settings, to: networks)
+        restrict(&settings, to: rules.map(\.address))
         if settings == original { return false }
         settings.set(true, at: ["postgresql", "pg_hba_admits_members"])
         return true
     }
 
-    private static func restrict(_ settings: inout JSONObject, to networks: [IPNetwork]) {
-        let rules = (settings["postgresql"]?["pg_hba"]).stringArray.flatMap { rule -> [String] in
-            let words = rule.split(separator: " ")
-            guard words.count == 5, words[3] == "all", words[4] != "reject" else { return [rule] }
-            return (["samehost"] + networks.map(text)).map {
-                (words[..<3] + [$0[...], words[4]]).joined(separator: " ")
+    private static func restrict(_ settings: inout JSONObject, to addresses: [String]) {
+        let lines = (settings["postgresql"]?["pg_hba"]).stringArray.flatMap { line -> [String] in
+            guard var rule = HBARule(line), rule.address == "all", rule.admits else { return [line] }
+            return (["samehost"] + addresses).unique.map {
+                rule.address = $0
+                return rule.text
             }
         }
-        settings.set(JSON(strings: rules), at: ["postgresql", "pg_hba"])
+        settings.set(JSON(strings: lines), at: ["postgresql", "pg_hba"])
     }
 
     /// A repeated run cannot change the rules.
@@ -72,10 +68,9 @@ struct AllowedNetworks: ParsableArguments {
 
     /// Throws if the rules are certain to refuse a replication connection from `address`.
     static func requireReplication(from address: String, under settings: JSONObject) throws(NodeError) {
-        let rules = (settings["postgresql"]?["pg_hba"]).stringArray.map { $0.split(whereSeparator: \.isWhitespace) }
-        let sources = rules.filter { $0.count >= 5 && $0[0].hasPrefix("host") && $0[1].contains("replication") }
-            .map { String($0[3]) }.filter { $0 != "samehost" }
-        let networks = sources.compactMap { $0.contains("/") ? IPNetwork($0) : nil }
+        let rules = (settings["postgresql"]?["pg_hba"]).stringArray.compactMap { HBARule($0) }
+            .filter { $0.isForReplication && $0.address != "samehost" }
+        let (sources, networks) = (rules.map(\.address), rules.compactMap(\.network))
         guard !networks.isEmpty, networks.count == sources.count, let address = IPAddress(address),
             settings["postgresql"]?["pg_hba_admits_members"] != true,
             !networks.contains(where: { $0.contains(address) })

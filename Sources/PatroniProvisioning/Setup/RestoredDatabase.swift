@@ -104,7 +104,9 @@ struct RestoredDatabase: Sendable {
         }
         InheritedParameters(values).apply(to: &settings)
         let rules = try? OwnedFile.read(dataDirectory.appending(Self.sourceFilesName).appending("pg_hba.conf"))
-        if let rules, AllowedNetworks.inherit(from: rules, in: &settings) {
+        if let rules = rules?.split(whereSeparator: \.isNewline).compactMap({ HBARule($0) }),
+            AllowedNetworks.inherit(from: rules, superuser: ServerAdoption.superuser, in: &settings)
+        {
             host.printLine("pg_hba admits only the members and the networks from which the source accepted clients.")
         }
         return settings

@@ -2,6 +2,7 @@
 
 import PatroniConfiguration
 import PatroniPlatform
+import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 
@@ -109,15 +110,9 @@ struct ServerAdoption: Sendable {
     var hiddenTrustRule: String? {
         let listen = generatedConfiguration["postgresql"]?["listen"]?.string ?? ""
         if ["*:", "0.0.0.0:"].contains(where: listen.hasPrefix) { return nil }
-        return (generatedConfiguration["postgresql"]?["pg_hba"]).stringArray.first { rule in
-            let words = rule.split(whereSeparator: \.isWhitespace)
-            guard words.count >= 5, words[0].hasPrefix("host"), words.dropFirst(4).contains("trust") else {
-                return false
-            }
-            let localAddresses = [
-                "samehost", "localhost", "::1", "::1/128", "127.0.0.1", "127.0.0.1/32", "127.0.0.0/8",
-            ]
-            return !localAddresses.contains(String(words[3]))
+        let localAddresses = ["samehost", "localhost", "::1/128", "127.0.0.1/32", "127.0.0.0/8"]
+        return (generatedConfiguration["postgresql"]?["pg_hba"]).stringArray.first { line in
+            HBARule(line).map { $0.method == "trust" && !localAddresses.contains($0.address) } == true
         }
     }
 

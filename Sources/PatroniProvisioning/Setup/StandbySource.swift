@@ -16,6 +16,7 @@ struct StandbySource: Sendable {
     private let ca: String
     private let superuser, replication: Login
     private var parameters: [String: String] = [:]
+    private var rules: [HBARule] = []
     private(set) var majorVersion = 0
 
     /// Connects to the source with both roles, and throws unless this node can replicate from it.
@@ -97,6 +98,12 @@ struct StandbySource: Sendable {
         for row in try await rows("SELECT name, setting FROM pg_catalog.pg_settings") {
             parameters[row[0] ?? ""] = row[1]
         }
+        rules = try await rows(
+            """
+            SELECT concat_ws(' ', type, array_to_string(database, ','), array_to_string(user_name, ','), address, netmask,
+             auth_method) FROM pg_catalog.pg_hba_file_rules
+            """
+        ).compactMap { HBARule($0[0] ?? "") }
         let slots = try await rows(
             "SELECT slot_name FROM pg_catalog.pg_replication_slots WHERE slot_type = 'physical' AND NOT active")
         if let slot, !slots.contains(where: { $0[0] == slot }) {
@@ -125,6 +132,27 @@ struct StandbySource: Sendable {
         }
     }
 
+    /// Gives the rules of `init` the source's role names. Returns whether it has also restricted them to the source's networks.
+    static func adaptRules(
+        in settings: inout JSONObject, to source: [HBARule], superuser: String, replication: String, systemUser: String
+    ) -> Bool {
+        let isRestricted = AllowedNetworks.inherit(from: source, superuser: superuser, in: &settings)
+        // Peer authentication admits the agent only if its role is named like the operating system user.
+        var lines = superuser == systemUser ? [] : ["local all \(superuser) scram-sha-256"]
+        lines += (settings["postgresql"]?["pg_hba"]).stringArray.map { line in
+            guard var rule = HBARule(line), rule.user != "all" else { return line }
+            rule.user = rule.isForReplication ? replication : superuser
+            return rule.text
+        }
+        // The source's nodes connect to this cluster after a site switchover.
+        for rule in source where isRestricted && rule.admits && (rule.isForReplication || rule.user == superuser) {
+            let target = rule.isForReplication ? "replication \(replication)" : "all \(superuser)"
+            lines.append("hostssl \(target) \(rule.address) scram-sha-256")
+        }
+        settings.set(JSON(strings: lines.unique), at: ["postgresql", "pg_hba"])
+        return isRestricted
+    }
+
     /// Configures the first member as the standby leader. Returns lines for the description of the plan.
     func apply(to plan: inout SetupPlan, _ layout: NodeLayout) -> [String] {
         plan.pemFiles[SiteTrust.otherCAFileName] = ca
@@ -135,15 +163,9 @@ struct StandbySource: Sendable {
             ]
             plan.settings.apply(patch: ["postgresql": ["authentication": .object([login.kind: section])]])
         }
-        // Peer authentication admits the agent only if its role is named like the operating system user.
-        let socketRules =
-            superuser.username == layout.postgresUser ? [] : ["local all \(superuser.username) scram-sha-256"]
-        let rules = ["hostnossl all \(superuser.username) all reject"] + socketRules
-        let others = [
-            "local all all peer", "host all all all scram-sha-256",
-            "hostssl replication \(replication.username) all scram-sha-256",
-        ]
-        plan.settings.set(JSON(strings: rules + others), at: ["postgresql", "pg_hba"])
+        let isRestricted = Self.adaptRules(
+            in: &plan.settings, to: rules, superuser: superuser.username, replication: replication.username,
+            systemUser: layout.postgresUser)
         var section: JSONObject = [
             "host": .string(hosts), "port": Set(ports).count == 1 ? .int(Int64(ports[0])) : .string(portList),
         ]
@@ -158,6 +180,9 @@ struct StandbySource: Sendable {
         inherited.apply(to: &plan.settings)
         var lines = ["replicate from \(hosts) as a read-only standby cluster, with the source's PostgreSQL passwords"]
         lines += inherited.values.pairs.map { "set \($0.key) to \(parameters[$0.key] ?? ""), as on the source" }
+        if isRestricted {
+            lines.append("accept PostgreSQL connections only from the members and the source's networks")
+        }
         if slot == nil {
             lines.append("WARNING: without --source-slot, the source can remove WAL that is still needed")
         }
