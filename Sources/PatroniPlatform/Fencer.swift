@@ -34,13 +34,20 @@ package final class Fencer: Sendable {
         // deadline has already passed.
         if let server {
             fencer.setPostmaster(server)
-        } else if let known = earlier.compactMap(\.page.postmaster).first {
+        } else if let known = earlier.compactMap(\.page?.postmaster).first {
             fencer.setPostmaster(known)
         }
-        if let inherited = earlier.compactMap(\.page.unenforcedDeadline).min() { fencer.setDeadline(inherited) }
+        if let inherited = earlier.compactMap(\.page?.unenforcedDeadline).min() { fencer.setDeadline(inherited) }
         for old in earlier { _ = try? old.process.send(SIGKILL) }
-        return (fencer, earlier.compactMap(\.page.lastKill).max { $0.killedAt < $1.killedAt })
+        return (fencer, earlier.compactMap(\.page?.lastKill).max { $0.killedAt < $1.killedAt })
     }
+
+    /// Kills any fencer that a previous agent process has left. This call blocks.
+    package static func terminateAll(guarding directory: FilePath) {
+        for old in runningFencers(guarding: directory) { _ = try? old.process.send(SIGKILL) }
+    }
+
+    private static func title(_ directory: FilePath) -> String { "patroni: fencer for \(directory)/" }
 
     private init(_ directory: FilePath) throws(Errno) {
         var page: OpaquePointer?
@@ -50,7 +57,7 @@ package final class Fencer: Sendable {
             patroni: fencer: killed PostgreSQL to prevent split-brain: the lease on the leader lock expired, and the \
             agent had not stopped the primary\n
             """
-        let code = cfencer_start(directory.string, "patroni: fencer for \(directory)/", line, &page, &pid)
+        let code = cfencer_start(directory.string, Self.title(directory), line, &page, &pid)
         guard code == 0, let page else { throw Errno(code) }
         self.sharedMemory = FencerSharedMemory(page)
         self.pid = pid
@@ -136,17 +143,16 @@ package final class Fencer: Sendable {
         _ = try? process.send(SIGKILL)
     }
 
+    /// The page is nil if it cannot be opened, as for a binary with file capabilities or in another user namespace.
     private static func runningFencers(guarding directory: FilePath) -> [(
-        process: ProcessHandle, page: FencerSharedMemory
+        process: ProcessHandle, page: FencerSharedMemory?
     )] {
         ProcessTable.all().filter {
             $0.name == "patroni-fencer" && ProcessTable.sharesFiles(at: directory, with: $0.pid)
         }.compactMap { entry in
-            guard let process = ProcessHandle(pid: entry.pid), let page = cfencer_find(entry.pid, directory.string)
-            else {
-                return nil
-            }
-            return (process, FencerSharedMemory(page))
+            guard let process = ProcessHandle(pid: entry.pid) else { return nil }
+            let page = cfencer_find(entry.pid, directory.string).map(FencerSharedMemory.init)
+            return page != nil || ProcessTable.commandLine(of: entry.pid) == [title(directory)] ? (process, page) : nil
         }
     }
 }

@@ -78,7 +78,8 @@ final class FencerGuard: Sendable {
             case .stopped: break
             }
             state.isEnabled = !isOff || FileReading.exists(PromotionMarker.path(in: dataDirectory))
-            if state.isEnabled { start(&state) }
+            if state.isEnabled { return start(&state) }
+            Fencer.terminateAll(guarding: FileReading.resolvingLinksInExistingPart(of: dataDirectory))
         }
     }
 
