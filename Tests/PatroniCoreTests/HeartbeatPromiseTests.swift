@@ -99,6 +99,14 @@ import Testing
         #expect(detector.maySeal(on: TakeoverList(Self.sync), at: after(10_000)))
     }
 
+    @Test(arguments: [(2, 5), (25, 25), (60, 30)])
+    func `a hung primary is not killed within the silence, unless ttl is shorter`(silence: Int, expected: Int) {
+        let live = LiveCluster.synchronous()
+        var settings = live.settings
+        (settings.ttl, settings.sealedFailoverSilence) = (.seconds(30), .seconds(silence))
+        #expect(settings.timeoutBeforeKillingPrimary(in: live.cluster) == .seconds(expected))
+    }
+
     @Test func `a standby keeps its promise after the silence is lowered`() {
         var settings = ClusterSettings()
         (settings.synchronousMode, settings.sealedFailoverSilence) = (.quorum, .seconds(15))

@@ -131,7 +131,7 @@ extension ClusterSettings {
     /// Returns nil if no early failover is allowed.
     fileprivate func earlyFailoverTimeout(in cluster: Cluster?) -> Duration? {
         guard let cluster, cluster.sealedFailoverObstacle(self) == nil else { return nil }
-        return min(max(.seconds(5), effectiveSealedFailoverSilence), ttl / 2)
+        return min(max(.seconds(5), effectiveSealedFailoverSilence), silentPrimaryTimeout)
     }
 
     /// The time from the first unanswered query until `ttl` after the last answered one. Unless the primary is polled

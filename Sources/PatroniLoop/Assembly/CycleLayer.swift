@@ -48,7 +48,8 @@ struct CycleLayer {
             notifier: ports.notifier, log: ports.logger)
         cycleFinisher = CycleFinisher(
             config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
-            jobs: state.jobs, leaseKeeper: leadership.leaseKeeper, heartbeats: leadership.heartbeats,
+            jobs: state.jobs, lease: state.lease, leaseKeeper: leadership.leaseKeeper,
+            heartbeats: leadership.heartbeats,
             board: status.statusBoard, publisher: status.publisher, checkpointer: services.checkpointer,
             slotMaintenance: slotMaintenance, upgradeFiles: services.upgradeFiles,
             upgrades: operations.upgrades.supervisor, restores: operations.restores.supervisor,

@@ -15,6 +15,7 @@ final class CycleFinisher {
     private let postgres: PostgresStateCache
     private let ruleState: RuleStateHolder
     private let jobs: JobStatus
+    private let lease: LeaseStatus
     private let leaseKeeper: LeaseKeeper
     private let heartbeats: HeartbeatService
     private let board: StatusBoard
@@ -39,7 +40,7 @@ final class CycleFinisher {
 
     init(
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
-        jobs: JobStatus, leaseKeeper: LeaseKeeper, heartbeats: HeartbeatService, board: StatusBoard,
+        jobs: JobStatus, lease: LeaseStatus, leaseKeeper: LeaseKeeper, heartbeats: HeartbeatService, board: StatusBoard,
         publisher: StatusPublisher, checkpointer: Checkpointer, slotMaintenance: SlotMaintenance,
         upgradeFiles: UpgradeFiles, upgrades: ReplacementSupervisor<MajorUpgrade>,
         restores: ReplacementSupervisor<ClusterRestore>, claims: OperationClaimKeeper,
@@ -53,6 +54,7 @@ final class CycleFinisher {
         self.postgres = postgres
         self.ruleState = ruleState
         self.jobs = jobs
+        self.lease = lease
         self.leaseKeeper = leaseKeeper
         self.heartbeats = heartbeats
         self.board = board
@@ -108,6 +110,10 @@ final class CycleFinisher {
         await applier.applyRole()
         await applier.applyMemberHosts()
         await stateFiles.save()
+        // Only a cycle renews the lock. If this one is slow, the step below could use up the rest of the lease.
+        if case .held? = cycle.facts.lockRenewal, now - cycle.observation.now >= settings.loopWait, lease.isValid {
+            guard case .held = await leaseKeeper.request(.renew(reportingLSN: false)).outcome else { return .zero }
+        }
         let syncDelay = await syncReplication.reconcile(until: now + Self.syncStandbyCatchUpTimeout)
         let revertDelay = await applier.revertUnconfirmedChange()
         return [syncDelay, revertDelay, isAwaitingStandby ? .milliseconds(500) : nil].compactMap(\.self).min()

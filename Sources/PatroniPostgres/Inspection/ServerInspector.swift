@@ -15,7 +15,6 @@ package actor ServerInspector {
     private var connection: SQLConnection?
     /// The former connection, if its last query has outlasted the caller's deadline.
     private var overdue: OverdueQuery?
-    private weak var connectionWithCatalogs: SQLConnection?
     private let login: BackgroundLogin
     private var standbyTimeline: StandbyTimeline?
     /// The newest timeline on which this replica has been observed since the postmaster started.
@@ -154,10 +153,10 @@ package actor ServerInspector {
         return server
     }
 
-    /// Runs the queries of a storage stall once per connection, because their first run reads catalogs and would then block it.
+    /// Runs the queries of a storage stall, which would block the connection if they had to read catalogs. Any schema change
+    /// can empty the backend's caches, so they run as often as the status query.
     private func loadCatalogsForStall(by deadline: Moment) async {
-        guard purpose == .heartbeat, let connection, connection !== connectionWithCatalogs else { return }
-        connectionWithCatalogs = connection
+        guard purpose == .heartbeat else { return }
         _ = await hasCommitted(since: "9000000000000001:9000000000000001:", by: deadline)
         _ = try? await TestWrite.remainsBlocked(until: time.now, time: time) { sql, parameters throws(SQLError) in
             try await query(sql, parameters, by: deadline)

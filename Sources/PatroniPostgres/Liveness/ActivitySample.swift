@@ -66,6 +66,9 @@ extension ActivitySample {
         return .microseconds(written * 512) >= interval || .milliseconds(reads * 100) >= interval
     }
 
+    /// Whether a process is waiting for I/O. The agent's own session might be waiting for it too, or for a lock that it holds.
+    var isWaitingForStorage: Bool { processes.values.contains { $0.state == "D" } }
+
     /// Whether a process has been waiting for the same lightweight lock since `earlier`.
     func hasStuckProcess(since earlier: ActivitySample) -> Bool {
         runningProcesses(alsoIn: earlier).contains {
@@ -99,7 +102,7 @@ extension ActivitySample.Process {
         // The kernel reports a frozen process as sleeping, and counts a context switch for each signal that it is sent.
         // Some kernels are compiled with `do_freezer_trap` inlined into `get_signal`.
         let waitChannel = try? FileReading.text(FilePath("/proc/\(entry.pid)/wchan"))
-        let isFrozen = waitChannel == "do_freezer_trap" || waitChannel == "get_signal"
+        let isFrozen = ["do_freezer_trap", "get_signal", "__refrigerator"].contains(waitChannel)
         self.init(
             startTicks: entry.startTicksSinceBoot, title: title.trimmed, state: isFrozen ? "T" : entry.state,
             voluntaryContextSwitches: switches?.split(whereSeparator: \.isWhitespace).last.flatMap { UInt64($0) } ?? 0,
