@@ -51,11 +51,16 @@ struct AutomaticSwitchover: Sendable {
     }
 
     private func monitorVirtualIP() async {
-        var schedule = Schedule(retryInterval: .seconds(60))
+        var (schedule, lacksCandidate) = (Schedule(retryInterval: .seconds(60)), false)
         while !Task.isCancelled {
             let snapshot = status.current
             let outage = isLeader(snapshot) ? await VirtualIPReport.read(snapshot.virtualIP, time: time)?.outage : nil
-            await switchOver(because: outage, on: &schedule) { await candidates(snapshot).first }
+            let candidate = outage == nil ? nil : await candidates(snapshot).first
+            if exchange(&lacksCandidate, with: outage != nil && candidate == nil) != lacksCandidate, lacksCandidate {
+                log.warning(
+                    "cannot move the virtual IP: no streaming replica could take over with it and all logical slots")
+            }
+            await switchOver(because: outage, on: &schedule) { candidate }
             await time.sleep(until: time.now + .seconds(snapshot.virtualIP == nil ? 5 : 1))
         }
     }

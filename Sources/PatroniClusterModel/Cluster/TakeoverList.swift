@@ -21,9 +21,10 @@ package struct TakeoverList: Sendable, Hashable, Codable {
     /// in the list, so that the leader and the standbys use the same value even if their settings differ.
     package let heartbeatSilenceTimeout: Duration
     package var version: KeyVersion?
+    private var fallback: SyncFallback?
 
     private enum CodingKeys: String, CodingKey {
-        case key, leader, standbys, quorum, heartbeatSilenceTimeout = "silence", version
+        case key, leader, standbys, quorum, heartbeatSilenceTimeout = "silence", version, fallback
     }
 
     package static let noSuccessors = TakeoverList(of: nil, [], after: Heartbeat.noTakeoverPromiseDuration)
@@ -31,6 +32,14 @@ package struct TakeoverList: Sendable, Hashable, Codable {
     package init(_ sync: SyncState) {
         (key, leader, standbys, quorum) = (.sync, sync.leader, sync.standbys, sync.quorum)
         (heartbeatSilenceTimeout, version) = (Heartbeat.noTakeoverPromiseDuration, sync.version)
+        fallback = sync.fallback
+    }
+
+    /// The content of `/sync` from which this list was created.
+    package var syncState: SyncState {
+        var state = SyncState(leader: leader, quorum: quorum, standbys: standbys, version: version)
+        state.fallback = fallback
+        return state
     }
 
     /// Creates the `successors` list of `leader`.

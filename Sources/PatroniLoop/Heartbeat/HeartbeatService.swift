@@ -259,8 +259,7 @@ final class HeartbeatService {
     /// blocks any takeover that is based on the old version.
     private func rewriteSyncKey(isolation: isolated any Actor = #isolation) {
         let list = writeDeadlines.forSyncKey.takeoverList
-        var sync = SyncState(leader: list.leader, quorum: list.quorum, standbys: list.standbys, version: list.version)
-        if let known = cluster.lastKnown?.sync, known.version == list.version { sync.fallback = known.fallback }
+        let sync = list.syncState
         guard list.isLed(by: me), sync.version != nil, !isRewritingSyncKey else { return }
         isRewritingSyncKey = true
         Task {

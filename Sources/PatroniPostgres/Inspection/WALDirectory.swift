@@ -39,15 +39,18 @@ package struct WALDirectory: WALSource, Sendable {
     package var segmentSize: UInt64 { header.segmentSize }
 
     /// Returns whether valid records lead from the segment that contains `start` to `end`. One record can span that whole range.
-    static func isIntact(from start: LSN, to end: LSN, on timelines: [Timeline], in path: FilePath) -> Bool {
-        guard let files = try? WALDirectory(path, timelines: timelines) else { return false }
+    /// Returns nil if the format is unknown, or if no record begins in that segment or the previous one.
+    static func isIntact(from start: LSN, to end: LSN, on timelines: [Timeline], in path: FilePath) -> Bool? {
+        guard let files = try? WALDirectory(path, timelines: timelines) else { return nil }
         let segment = files.segment(of: start)
-        return [segment, segment &- 1].contains { first in
-            guard first <= segment, var reader = WALReader(files.header, files, firstAfter: files.start(of: first))
-            else { return false }
+        var hasRecords = false
+        for first in [segment, segment &- 1] where first <= segment {
+            guard var reader = WALReader(files.header, files, firstAfter: files.start(of: first)) else { continue }
             while reader.position < end, reader.next() != nil {}
-            return reader.position >= end
+            if reader.position >= end { return true }
+            hasRecords = true
         }
+        return hasRecords ? false : nil
     }
 
     package func segment(of position: LSN) -> UInt64 { position.rawValue / segmentSize }

@@ -24,8 +24,9 @@ final class ArchiveBacklog {
     nonisolated static let unlimitedKeepSize = String(Int32.max)
     private static let pollInterval = Duration.seconds(5)
 
-    /// On a volume that is nearly full, the backlog is discarded if the archive has accepted no file for this long.
-    private static let outageTimeout = Duration.seconds(60)
+    /// On a volume that is nearly full, the backlog is discarded if the archive has accepted no file for this long. A command
+    /// that has not failed might only be slow.
+    private var outageTimeout: Duration { .seconds(hasFailed ? 60 : 900) }
 
     /// How long a file that a crash might have interrupted is retried, once no other file is pending.
     private static let interruptedFileTimeout = Duration.seconds(30)
@@ -36,7 +37,8 @@ final class ArchiveBacklog {
     private var isPrimary = false
     private var attempt: Task<Void, Never>?
     private var ending: Ending?
-    private var hasLoggedFailure = false
+    /// Whether an attempt has failed since `lastProgress`.
+    private var hasFailed = false
     private var lastProgress = Moment(nanoseconds: 0)
     /// Whether the archive has accepted a later file or returned a copy of the interrupted one, and so is not just down.
     private var hasArchiveResponded = false
@@ -90,7 +92,7 @@ final class ArchiveBacklog {
     private func run(on postmaster: Postmaster) async {
         let files = archiver.files
         guard await offPool({ Self.exists(in: files) }) else { return }
-        (ending, hasLoggedFailure, hasArchiveResponded, refused) = (nil, false, false, nil)
+        (ending, hasFailed, hasArchiveResponded, refused) = (nil, false, false, nil)
         lastProgress = base.time.now
         while await !postmaster.process.waitForExit(by: base.time.now + Self.pollInterval, time: base.time) {
             if let (file, since) = refused, isPrimary || base.time.now - since >= Self.interruptedFileTimeout {
@@ -98,7 +100,7 @@ final class ArchiveBacklog {
             }
             // A primary archives the files itself.
             if isPrimary { ending = .done }
-            let isArchiveDown = base.time.now - lastProgress >= Self.outageTimeout
+            let isArchiveDown = base.time.now - lastProgress >= outageTimeout
             if ending == nil, isArchiveDown, await offPool({ Self.isVolumeNearlyFull(files) }) {
                 ending = .abandoned("the archive accepts no file, and the volume is nearly full")
             }
@@ -137,7 +139,7 @@ final class ArchiveBacklog {
             let isIdentical = result?.isSuccess == true ? true : await markDoneIfArchived(file)
             if isIdentical != nil { hasArchiveResponded = true }
             if isIdentical == true {
-                lastProgress = base.time.now
+                (lastProgress, hasFailed) = (base.time.now, false)
                 continue
             }
             await recordFailure(result, on: file)
@@ -192,7 +194,7 @@ final class ArchiveBacklog {
         {
             return ending = .abandoned("another cluster has taken over the stanza")
         }
-        if !exchange(&hasLoggedFailure, with: true) {
+        if !exchange(&hasFailed, with: true) {
             let reason = result?.errorSummary ?? "archive_command has not finished"
             base.log.warning("could not archive \(file), will keep the WAL and retry: \(reason)")
         }

@@ -37,8 +37,10 @@ enum ForkSegments {
             }
             let differing = chunks.filter { read($0, of: source) != read($0, of: target) }
             // The parent's file is the incomplete one if the segment has come from the archive.
-            guard !differing.isEmpty, WALDirectory.isIntact(from: start, to: row.switchpoint, on: [parent], in: wal),
-                !WALDirectory.isIntact(from: start, to: row.switchpoint, on: [timelines[index + 1], parent], in: wal)
+            guard !differing.isEmpty,
+                WALDirectory.isIntact(from: start, to: row.switchpoint, on: [parent], in: wal) == true,
+                WALDirectory.isIntact(from: start, to: row.switchpoint, on: [timelines[index + 1], parent], in: wal)
+                    != true
             else { continue }
             for chunk in differing {
                 let bytes = try FileReading.readRange(of: source, from: chunk.offset, count: chunk.count)

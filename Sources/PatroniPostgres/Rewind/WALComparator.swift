@@ -89,22 +89,25 @@ struct WALComparator {
                         range, laterLeaderTimelines.sorted(by: >) + [part.timeline], UInt64(size), by: deadline)
                 else { continue }
                 isEndEqual = copies.contains(other)
-                if !isEndEqual, await hasValidRecords(in: range, on: timelines) { return .different(at: range.start) }
+                if !isEndEqual, await isIncomplete(range, on: timelines, by: deadline) == false {
+                    return .different(at: range.start)
+                }
             }
             return isEndEqual ? .equal : .unknown("the WAL of timeline \(part.timeline) is no longer available")
         } catch { return .unknown("\(error)") }
     }
 
     /// A file in which streaming has stopped differs from the leader's too, but then the replay has read another file.
-    private func hasValidRecords(in range: WALRange, on timelines: [Timeline]) async -> Bool {
+    /// Returns nil after the deadline.
+    private func isIncomplete(_ range: WALRange, on timelines: [Timeline], by deadline: Moment) async -> Bool? {
         let end = LSN(range.start.rawValue + UInt64(range.count))
-        return await offPool { [walDirectory] in
+        return await offPool(by: deadline) { [walDirectory] in
             // The previous segment can belong to an earlier timeline.
             let all =
                 timelines
                 + (HistoryFile.read(timelines[0], in: walDirectory)?.history.rows.map(\.timeline) ?? []).reversed()
-            return timelines.contains {
-                WALDirectory.isIntact(from: range.start, to: end, on: [$0] + all, in: walDirectory)
+            return timelines.allSatisfy {
+                WALDirectory.isIntact(from: range.start, to: end, on: [$0] + all, in: walDirectory) == false
             }
         }
     }
