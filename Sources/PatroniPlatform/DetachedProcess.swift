@@ -26,6 +26,7 @@ package enum DetachedProcess {
             }
         }
         guard code == 0 else { throw SpawnError(executable: executable, cause: Errno(code)) }
+        CPUQuota.yieldToThisProcess(pid)
         // Creating the handle succeeds even if the child has already exited, because the child remains a zombie until
         // this process reaps it.
         guard let handle = ProcessHandle(pid: pid, isOurChild: true) else {
@@ -48,6 +49,7 @@ package enum DetachedProcess {
             }
         }
         guard code == 0 else { throw SpawnError(executable: executable, cause: Errno(code)) }
+        CPUQuota.yieldToThisProcess(pid)
         return ProcessHandle(orphan: pid)
     }
 

@@ -29,6 +29,9 @@ int cplatform_spawn_detached(const char *path, char *const argv[], char *const e
 // status.
 int cplatform_spawn_orphan(const char *path, char *const argv[], char *const envp[], pid_t *pid);
 
+// Gives the process a nice value that exceeds the calling thread's by `increment`. A failure is ignored.
+void cplatform_lower_priority(pid_t pid, int increment);
+
 // Installs a handler that writes the signal's number to `descriptor` as one byte. All signals share the descriptor.
 // Returns 0 or an errno.
 int cplatform_signal_to_descriptor(int signal, int descriptor);
