@@ -41,7 +41,8 @@ dcs:
 # remove from `dcs`. It keeps other settings, and never changes `standby_cluster` or `pause`. With backups, it always sets `backup`.
 applyDcs: true
 # Each member's local configuration (docs/configuration.md), such as log, tags, bootstrap, watchdog and callbacks. It overrides the
-# settings of the image and the chart. A change causes a rolling restart.
+# settings of the image and the chart. A change causes a rolling restart. The chart refuses `bootstrap.pg_hba`, so use
+# `dcs.postgresql.pg_hba` instead.
 config: {}
 
 # The Kubernetes objects that serve as the distributed configuration store (DCS). If empty, a new cluster uses configmaps, and an
@@ -142,7 +143,7 @@ backups:
   # The cluster's name in the repository. The default is NAMESPACE.SCOPE.
   stanza: ''
   # Bootstrap a new cluster from the backups of this stanza. For point-in-time recovery, set a time with its time zone, such as
-  # '2026-12-17 03:14:00+00'. Otherwise recovery continues to the end of the archive.
+  # '2026-12-17 03:14:00+00'. Otherwise recovery continues to the end of the archive. A restore requires `enabled: true`.
   restore:
     stanza: ''
     time: ''

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 70103536bf6a6d6f
+# Rendered by scripts/render-charts from chart 019c01f772c999aa
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.

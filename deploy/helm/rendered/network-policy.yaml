@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 70103536bf6a6d6f
+# Rendered by scripts/render-charts from chart 019c01f772c999aa
 ---
 # Source: patroni/templates/policies.yaml
 apiVersion: networking.k8s.io/v1

@@ -1,2 +1,2 @@
-# Rendered by scripts/render-charts from chart 70103536bf6a6d6f
+# Rendered by scripts/render-charts from chart 019c01f772c999aa
 # Refused: cannot generate the TLS certificate (tls.from: chart) without access to Kubernetes (helm template, Argo CD, --dry-run=client): each rendering would produce a new certificate. HINT: Set tls.from to secret (with tls.secretName), to cert-manager (with tls.issuer), or to none.

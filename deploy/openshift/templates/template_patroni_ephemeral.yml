@@ -102,6 +102,7 @@ objects:
     replication-password: ${PATRONI_REPLICATION_PASSWORD}
     restapi-password: ${PATRONI_RESTAPI_PASSWORD}
     admin-password: ${PATRONI_ADMIN_PASSWORD}
+  immutable: true
 - apiVersion: v1
   kind: Secret
   metadata:

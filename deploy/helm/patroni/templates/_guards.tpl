@@ -16,6 +16,20 @@ Without access to Kubernetes, nothing is checked.
 {{- end -}}
 {{- end -}}
 
+{{/* Refuses values that would have no effect, and so would leave a cluster empty or open to every client. */}}
+{{- define "patroni.refuseIgnoredValues" -}}
+{{- $restore := .Values.backups.restore -}}
+{{- if and $restore.time (not $restore.stanza) -}}
+{{- fail "cannot use backups.restore.time without backups.restore.stanza, because a new cluster would start with an empty database. HINT: Set backups.restore.stanza to the stanza to restore from, which is NAMESPACE.SCOPE of the source cluster by default. If no restore is needed, remove backups.restore." -}}
+{{- end -}}
+{{- if and $restore.stanza (not .Values.backups.enabled) -}}
+{{- fail "cannot use backups.restore.stanza without backups.enabled, because a new cluster would start with an empty database. HINT: Set backups.enabled to true. The restored cluster archives to its own stanza. If no restore is needed, remove backups.restore." -}}
+{{- end -}}
+{{- if ((.Values.config | default dict).bootstrap | default dict).pg_hba -}}
+{{- fail "cannot use config.bootstrap.pg_hba, because the pg_hba of the dynamic configuration replaces these rules. HINT: Move the rules to dcs.postgresql.pg_hba, with \"local all all peer\" as the first line." -}}
+{{- end -}}
+{{- end -}}
+
 {{/* The members that leave can wait for a successor only during their grace period. */}}
 {{- define "patroni.requireRemainingMember" -}}
 {{- $replicas := int .root.Values.replicas -}}

@@ -1,4 +1,5 @@
 {{- include "patroni.complete" . -}}
+{{- include "patroni.refuseIgnoredValues" . -}}
 {{- $scope := include "patroni.scope" . }}
 # The *.yml files of this Secret override the image's configuration, in alphabetical order. An unused file is empty,
 # because Kubernetes keeps a key that is removed from stringData.
