@@ -285,6 +285,9 @@ package struct LostWALSettings: Sendable, Equatable {
 
 /// Credentials for PostgreSQL (CFG-028).
 package struct PostgresUser: Sendable, Equatable {
+    /// The value that a generated configuration has wherever the operator must supply one.
+    package static let placeholder = "#FIXME"
+
     /// The role name. For the superuser it can be empty, in which case the name of the operating system user is used.
     package var username = ""
     package var password: String?

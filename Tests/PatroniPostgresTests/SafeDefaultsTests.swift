@@ -31,6 +31,13 @@ import Testing
         }
     }
 
+    @Test func `a cluster is not created with the sample's placeholder as a password`() async throws {
+        let member = try TestMember("sample") { $0.rewind?.password = "#FIXME" }
+        try await withMembers(member) {
+            await #expect(throws: BootstrapError.placeholderPassword(role: "rewinder")) { try await member.bootstrap() }
+        }
+    }
+
     @Test func `the rules for PgBouncer expand groups, and reject what it cannot check`() async throws {
         let member = try TestMember("rules") {
             $0.hbaLines = [

@@ -8,7 +8,7 @@ import PatroniSupport
 import SystemPackage
 
 struct ConfigurationDraft {
-    static let placeholder = "#FIXME"
+    static let placeholder = PostgresUser.placeholder
 
     var tree: JSONObject
     /// Further steps for the administrator, each written as a comment.

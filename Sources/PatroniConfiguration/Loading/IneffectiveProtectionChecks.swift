@@ -16,14 +16,14 @@ enum IneffectiveProtectionChecks {
     }
 
     /// Reports `authentication` sections whose username or password is missing, misspelled or null, for example because
-    /// of an undefined template variable. Incomplete credentials would protect nothing.
+    /// of an undefined template variable, or still the sample's placeholder. Incomplete credentials would protect nothing.
     static func incompleteCredentials(in tree: JSONObject) -> [String] {
         ["restapi", "ctl"].compactMap { section in
             let path = "\(section).authentication"
             guard let login = tree[section]?.object?["authentication"] else { return nil }
             let missing = ["username", "password"].filter { key in
                 guard let value = login[key], !value.isNull else { return true }
-                return value.string?.isEmpty == true
+                return value.string?.isEmpty == true || value.string == PostgresUser.placeholder
             }
             if missing.isEmpty { return nil }
             let names = missing.map { "\"\(path).\($0)\"" }.joined(separator: " and ")

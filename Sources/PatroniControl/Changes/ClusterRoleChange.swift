@@ -55,6 +55,14 @@ struct ClusterRoleChange: ClusterChange {
             }
         }
         target = check.target
+        if check.wouldShareSubscriptions {
+            throw .failed(
+                """
+                The cluster was not promoted, because its subscriptions would take changes from the source, which is accepting \
+                writes. HINT: Demote the source. For a drill, run "patronictl edit-config -p \
+                max_logical_replication_workers=0", and restart the members.
+                """)
+        }
         guard let risk = check.risk else { return }
         if requiresNoLoss { throw .failed("The cluster was not promoted. \(risk)") }
         session.terminal.printError("WARNING: \(risk)")

@@ -22,6 +22,9 @@ struct SourceCheck {
         }
     }
 
+    /// Whether both clusters would apply the same subscriptions. Each change would then reach only one of them.
+    var wouldShareSubscriptions: Bool { report?.subscriptions ?? 0 > 0 }
+
     /// One line for each host that could not be queried, with a line break before it.
     var hostErrors: String { (report?.errors ?? []).map { "\n  " + $0.escapedForDisplay }.joined() }
 

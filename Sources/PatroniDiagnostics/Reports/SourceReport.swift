@@ -32,12 +32,14 @@ package struct SourceReport: Sendable, Hashable, Codable {
     package var endsWithShutdown = false
     /// The source's time of the last replayed commit.
     package var lastCommitTime: String?
+    /// The number of subscriptions that would start after a promotion. It is counted only for a writable source.
+    package var subscriptions: Int?
     /// One message for each host that could not be queried.
     package var errors: [String] = []
 
     private enum CodingKeys: String, CodingKey {
         case state, host, timeline, received = "received_lsn", replayed = "replayed_lsn", lagBytes = "lag_bytes", errors
-        case endsWithShutdown = "ends_with_shutdown", lastCommitTime = "last_commit_time"
+        case endsWithShutdown = "ends_with_shutdown", lastCommitTime = "last_commit_time", subscriptions
     }
 
     package init(_ state: State, received: LSN, replayed: LSN) {

@@ -9,6 +9,7 @@ import PatroniSupport
 package enum BootstrapError: Error, Sendable, Hashable, CustomStringConvertible {
     case forbiddenOptions(tool: String, [String])
     case malformedCommand(String)
+    case placeholderPassword(role: String)
     case program(ProgramError)
     /// The tool started but did not exit successfully.
     case failed(tool: String, ProgramResult)
@@ -24,6 +25,8 @@ package enum BootstrapError: Error, Sendable, Hashable, CustomStringConvertible 
             \(names.joined(separator: ", "))
             """
         case .malformedCommand(let command): "could not parse command \"\(command)\""
+        case .placeholderPassword(let role):
+            "the password of role \"\(role)\" in postgresql.authentication is still \(PostgresUser.placeholder)"
         case .program(let error): error.description
         case .failed(let tool, let result):
             "\(tool) failed with \(result.termination): \(result.errorSummary)"
@@ -92,6 +95,9 @@ struct Bootstrap: Sendable {
     ///   first start.
     @discardableResult
     func run(by deadline: Moment = .distantFuture) async throws(BootstrapError) -> Bool {
+        for user in [server.settings.superuser, server.settings.replication, server.settings.rewind] {
+            if let user, user.password == PostgresUser.placeholder { throw .placeholderPassword(role: user.username) }
+        }
         let data = server.files.dataDirectory
         await offPool { () -> Void in try? CloneMarker.begin(data) }
         let outcome = await Result.of { () async throws(BootstrapError) -> Bool in

@@ -131,6 +131,13 @@ final class SourceMonitor {
         guard let best = survey.best else { return report }
         let leader = survey.primary ?? survey.hosts.first { $0.role == .standbyLeader }
         report.state = leader.map { $0.role == .primary ? .writable : .demoted } ?? .readOnly
+        if report.state == .writable {
+            let sql = """
+                SELECT 1 FROM pg_catalog.pg_subscription
+                WHERE subenabled AND pg_catalog.current_setting('max_logical_replication_workers') <> '0'
+                """
+            report.subscriptions = try? await base.connections.statusInspector.query(sql, by: deadline).count
+        }
         report.host = (leader ?? best).address.description
         let history = await offPool(by: deadline, time: time) { HistoryFile.read(timeline, in: wal)?.history }
         let verdict = DivergenceCheck.evaluate(

@@ -14,7 +14,7 @@ package struct NodeCommandLine: Sendable {
 
     enum Subcommand: String, Sendable, CaseIterable {
         case initialize = "init"
-        case join, leave, remove, token, rotate, unregister, etcd, care, door, vip, pooler
+        case join, leave, remove, token, rotate, unregister, etcd, care, door, vip, pooler, recover
 
         var commandType: any NodeCommand.Type {
             switch self {
@@ -30,13 +30,14 @@ package struct NodeCommandLine: Sendable {
             case .door: JoinServiceCommand.self
             case .vip: VirtualIPCommand.self
             case .pooler: PoolerCommand.self
+            case .recover: RecoverCommand.self
             }
         }
     }
 
-    /// The subcommands that `patroni --help` lists. `care` and `door` are omitted, because only systemd runs them.
+    /// The subcommands that `patroni --help` lists. Only systemd runs `care` and `door`, and only the agent `recover`.
     package static var listedSubcommands: [(name: String, abstract: String)] {
-        Subcommand.allCases.filter { $0 != .care && $0 != .door }
+        Subcommand.allCases.filter { ![.care, .door, .recover].contains($0) }
             .map { ($0.rawValue, $0.commandType.configuration.abstract) }
     }
 

@@ -46,25 +46,15 @@ struct RestoredDatabase: Sendable {
     private func separateFromSource(_ recovery: Recovery, _ roleStatements: [String]) async throws(BackupError) {
         let server = recovery.server(await recovery.effectiveLibrarySettings())
         let libraries = server.settings["shared_preload_libraries"] ?? ""
-        let subscriptions = try await server.query(
-            """
-            SELECT pg_catalog.format('"%s" (slot "%s")', subname, subslotname) FROM pg_catalog.pg_subscription
-            WHERE subslotname IS NOT NULL
-            """)
         let ownRoles = ["superuser", "replication"].map { plan.postgresSetting("authentication", $0, "username") }
         try await server.execute(
             roleStatements + ownRoles.map { "ALTER ROLE \($0) VALID UNTIL 'infinity' CONNECTION LIMIT -1" } + [
-                // A subscription would consume the source's changes from the publisher, and DROP SUBSCRIPTION would drop
-                // the source's slot.
-                "UPDATE pg_catalog.pg_subscription SET subenabled = false, subslotname = NULL",
                 """
                 UPDATE pg_catalog.pg_authid SET rolpassword = NULL
                 WHERE rolname IN ('\(ServerAdoption.superuser)', '\(ServerAdoption.replicator)')
-                """,
+                """
             ])
-        for subscription in subscriptions {
-            host.printLine("WARNING: subscription \(subscription) was disabled and detached from its slot")
-        }
+        try await recovery.detachSubscriptions().forEach(host.printLine)
         if !libraries.isEmpty {
             host.printLine("WARNING: shared_preload_libraries was \"\(libraries)\", and is empty in the new cluster")
         }

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 019c01f772c999aa
+# Rendered by scripts/render-charts from chart b90e536612bf9a1a
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
@@ -127,9 +127,7 @@ stringData:
     bootstrap:
       method: pgbackrest
       pgbackrest:
-        command: pgbackrest --stanza=databases.shop --type=time --target="2026-12-17 03:14:00+00" --target-action=promote restore
-        no_params: true
-        keep_existing_recovery_conf: true
+        command: patroni recover --stanza=databases.shop --target="2026-12-17 03:14:00+00"
   2-values.yml: |
     {}
   # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 019c01f772c999aa
+# Rendered by scripts/render-charts from chart b90e536612bf9a1a
 ---
 # Source: patroni/templates/policies.yaml
 apiVersion: networking.k8s.io/v1

@@ -1,2 +1,2 @@
-# Rendered by scripts/render-charts from chart 019c01f772c999aa
+# Rendered by scripts/render-charts from chart b90e536612bf9a1a
 # Refused: a restored cluster cannot archive to the stanza that it is restored from. Install it under another name, or set backups.stanza

@@ -56,10 +56,9 @@ keep_days: {{ $isInDays | ternary .keepFull (mul (sub .keepFull 1) .fullEveryDay
   bootstrap:
     method: pgbackrest
     pgbackrest:
-      command: pgbackrest --stanza={{ .stanza }}{{ with .time }} --type=time --target="{{ . }}" --target-action=promote{{ end }}
-        {{- if $.Values.storage.wal.enabled }} --link-map=pg_wal={{ include "patroni.walDirectory" $ }}{{ end }} restore
-      no_params: true
-      keep_existing_recovery_conf: true
+      command: patroni recover --stanza={{ .stanza }}{{ with .time }} --target="{{ . }}"{{ end }}
+        {{- with $.Values.postgresVersion }} --bin-dir=/usr/lib/postgresql/{{ . }}/bin{{ end }}
+        {{- if $.Values.storage.wal.enabled }} --wal-dir={{ include "patroni.walDirectory" $ }}{{ end }}
 {{- end }}
 {{- end }}
 {{- end -}}
