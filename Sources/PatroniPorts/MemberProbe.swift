@@ -6,8 +6,6 @@ import PatroniSupport
 package enum MemberProbe: Sendable, Hashable {
     /// Whether the recipient's storage completes a write.
     case storage
-    /// Whether the recipient's data volume has room for a primary.
-    case freeSpace
     /// Which agent process the recipient is.
     case agent
     /// Which agent process the recipient reaches at the address of this member.
@@ -15,25 +13,22 @@ package enum MemberProbe: Sendable, Hashable {
 
     package struct Result: Sendable, Hashable {
         package var isStorageWritable: Bool?
-        package var hasRoom: Bool?
         /// See ``AgentInstance/id``. Nil if no agent was reached.
         package var agentID: String?
 
-        package init(isStorageWritable: Bool? = nil, hasRoom: Bool? = nil, agentID: String? = nil) {
+        package init(isStorageWritable: Bool? = nil, agentID: String? = nil) {
             self.isStorageWritable = isStorageWritable
-            self.hasRoom = hasRoom
             self.agentID = agentID
         }
 
         package init(json: JSON) {
             self.init(
-                isStorageWritable: json["storage"]?.bool, hasRoom: json["room"]?.bool, agentID: json["agent"]?.string)
+                isStorageWritable: json["storage"]?.bool, agentID: json["agent"]?.string)
         }
 
         package var json: JSON {
             var object = JSONObject()
             object["storage"] = isStorageWritable.map(JSON.bool)
-            object["room"] = hasRoom.map(JSON.bool)
             object["agent"] = agentID.map(JSON.string)
             return .object(object)
         }
@@ -42,7 +37,6 @@ package enum MemberProbe: Sendable, Hashable {
     package init?(body: JSONObject) {
         switch (body["check"]?.string, body["member"]?.string) {
         case ("storage", nil): self = .storage
-        case ("space", nil): self = .freeSpace
         case ("agent", nil): self = .agent
         case ("agent", let name?): self = .agentAtAddress(of: MemberName(name))
         default: return nil
@@ -52,7 +46,6 @@ package enum MemberProbe: Sendable, Hashable {
     package var json: JSONObject {
         switch self {
         case .storage: ["check": "storage"]
-        case .freeSpace: ["check": "space"]
         case .agent: ["check": "agent"]
         case .agentAtAddress(let name): ["check": "agent", "member": .string(name.text)]
         }

@@ -321,6 +321,8 @@ actor ModelServer: AllServerCapabilities {
     func canSkipTimelines(by deadline: Moment) async -> Bool { troubles.archives }
     func streamingReplicaNames(by deadline: Moment) async -> [String] { [] }
     func isStorageWritable(by deadline: Moment) async -> Bool { !troubles.storageStalls }
+    func hasRoom(by deadline: Moment) async -> Bool { true }
+    nonisolated func isArchiverStalled() -> Bool { false }
     func isArchiveResponsive(by deadline: Moment) async -> Bool { true }
     func switchWALSegment(by deadline: Moment) async {}
     func archiveShutdownSegment(by deadline: Moment) async throws(JobFailure) { did.append("archive") }

@@ -125,10 +125,7 @@ struct AutomaticSwitchover: Sendable {
         let replicas = await backend.peerStatus(of: cluster.members.filter { $0.name != snapshot.name })
         let ready = cluster.readySuccessors(among: replicas, withWALUpTo: end, snapshot.settings)
         for member in await candidates(snapshot) where ready.contains(member.name) {
-            guard await peers.probe(.freeSpace, on: member, by: time.now + .seconds(2))?.hasRoom == true else {
-                continue
-            }
-            // This probe also covers the member's archive and its DCS connection.
+            // This probe also covers the member's free space, its archive and its DCS connection.
             if await peers.probe(.storage, on: member, by: time.now + .seconds(2))?.isStorageWritable == true {
                 return member
             }

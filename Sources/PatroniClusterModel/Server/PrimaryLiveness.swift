@@ -6,7 +6,7 @@ import PatroniSupport
 package enum PrimaryLiveness: Sendable, Hashable, Codable {
     /// The samples since the status query began to fail show no sign of life.
     case noSignOfLife
-    /// PostgreSQL has not responded, but the agent is too starved to complete its samples, or a process is waiting for storage.
+    /// PostgreSQL has not responded, but the agent is too starved to complete its samples, or they are inconclusive.
     case unknown(lastSignOfLife: Moment?)
     /// The most recent sign of life.
     case seen(SignOfLife, at: Moment)

@@ -40,7 +40,7 @@ struct StateLayer {
             config: config, cluster: cluster, lease: lease, host: ports.host, time: ports.time)
         takeoverLists = TakeoverLists(
             config: config, cluster: cluster, ruleState: ruleState, jobs: jobs, requests: requests, dcs: ports.dcs,
-            leaseGuard: ports.leaseGuard, time: ports.time, log: ports.logger)
+            leaseGuard: ports.leaseGuard, monitor: ports.server.monitor, time: ports.time, log: ports.logger)
         heartbeatFailures = HeartbeatFailures()
         syncPlanner = SyncPlanner(config: config, heartbeats: heartbeatFailures, time: ports.time, log: ports.logger)
         cloneGuard = CloneGuard(

@@ -17,7 +17,7 @@ final class LeaderMonitor {
     /// The end of the leader's WAL according to its last heartbeat.
     private(set) var leaderLSN: LSN?
     /// Whether the archive has responded in time since the last heartbeat, or nil if it has not been probed.
-    private var isArchiveResponsive: Bool?
+    private var isReadyToTakeOver: Bool?
     private var wasStreamingAtHeartbeat = false
 
     private let config: ActiveConfiguration
@@ -71,7 +71,7 @@ final class LeaderMonitor {
         detector.recordHeartbeat(
             from: heartbeat.leader, takeoverListVersion: heartbeat.takeoverListVersion,
             remainingPromise: heartbeat.remainingPromise, at: now, settings)
-        isArchiveResponsive = nil
+        isReadyToTakeOver = nil
         wasStreamingAtHeartbeat = postgres.status.running?.standby.map { $0.isStreaming && !$0.isReplayPaused } == true
         wakeLoopIfResponsivenessChanged()
     }
@@ -97,33 +97,35 @@ final class LeaderMonitor {
         Task {
             _ = isolation
             let (deadline, archiveDeadline) = (detector.probeDeadline(at: now), now + settings.archiveProbeTimeout)
-            let archiveProbe = Task { [archiver, isArchiveResponsive] in
-                isArchiveResponsive == true ? true : await archiver.isArchiveResponsive(by: archiveDeadline)
+            let readiness = Task { [archiver, monitor, isReadyToTakeOver] in
+                if isReadyToTakeOver == true { return true }
+                guard await monitor.hasRoom(by: archiveDeadline) else { return false }
+                return await archiver.isArchiveResponsive(by: archiveDeadline)
             }
             if await monitor.isServerRunning(onLeader: member, silentSince: detector.postgresSilentSince, by: deadline)
             {
-                archiveProbe.cancel()
+                readiness.cancel()
                 detector.recordProbe(isServerAlive: true, at: now)
             } else {
-                recordArchiveProbe(isResponsive: await archiveProbe.value, leader: lastHeartbeatSender)
+                recordReadiness(await readiness.value, leader: lastHeartbeatSender)
             }
             isProbingLeaderPostgres = false
             wakeLoopIfResponsivenessChanged()
         }
     }
 
-    /// With such an archive, a promotion would fail or take about as long as the leader lock lasts. The leader then gets that time to return.
-    private func recordArchiveProbe(isResponsive: Bool, leader: MemberName) {
-        if isResponsive {
+    /// If a promotion would fail or take about as long as the leader lock lasts, the leader gets that time to return.
+    private func recordReadiness(_ isReady: Bool, leader: MemberName) {
+        if isReady {
             detector.recordProbe(isServerAlive: false, at: now)
-        } else if isArchiveResponsive == nil {
+        } else if isReadyToTakeOver == nil {
             log.warning(
                 """
-                leader "\(leader)" is not responding, but sealed failover is not used: restore_command fails with an error \
-                that would stop PostgreSQL, or takes longer than \(settings.archiveProbeTimeout.preciseDescription)
+                leader "\(leader)" is not responding, but sealed failover is not used: a volume of this member is nearly \
+                full, or restore_command fails with an error that would stop PostgreSQL, or takes longer than \(settings.archiveProbeTimeout.preciseDescription)
                 """)
         }
-        isArchiveResponsive = isResponsive
+        isReadyToTakeOver = isReady
     }
 
     private func wakeLoopIfResponsivenessChanged() {

@@ -18,12 +18,14 @@ final class TakeoverLists {
     private let requests: RequestQueue
     private let dcs: any DCSClient
     private let leaseGuard: any LeaseGuard
+    private let monitor: any ServerMonitoring
     private let time: any TimeSource
     private let log: Logger
 
     init(
         config: ActiveConfiguration, cluster: ClusterCache, ruleState: RuleStateHolder, jobs: JobStatus,
-        requests: RequestQueue, dcs: any DCSClient, leaseGuard: any LeaseGuard, time: any TimeSource,
+        requests: RequestQueue, dcs: any DCSClient, leaseGuard: any LeaseGuard, monitor: any ServerMonitoring,
+        time: any TimeSource,
         log: Logger
     ) {
         self.config = config
@@ -33,6 +35,7 @@ final class TakeoverLists {
         self.requests = requests
         self.dcs = dcs
         self.leaseGuard = leaseGuard
+        self.monitor = monitor
         self.time = time
         self.log = log
     }
@@ -46,7 +49,11 @@ final class TakeoverLists {
 
     /// Whether this leader lets standbys seal and take over. If true, its heartbeats include the version of the
     /// takeover list, without which a standby cannot do either.
-    var allowsSealing: Bool {
+    ///
+    /// The rewind after a failover would discard the WAL that a stalled archiver has left.
+    var allowsSealing: Bool { isSealingPossible && !monitor.isArchiverStalled() }
+
+    private var isSealingPossible: Bool {
         guard isSealedFailoverActive, settings.takeoverListKey == .sync || leaseGuard.hasFencer else { return false }
         return cluster.lastKnown?.sealedFailoverObstacle(settings)?.isEmptyTakeoverList ?? true
     }
@@ -54,7 +61,7 @@ final class TakeoverLists {
     /// Whether this leader sends heartbeats. They also detect a failed standby, which is useful even if no standby could
     /// commit after a takeover.
     var sendsHeartbeats: Bool {
-        allowsSealing
+        isSealingPossible
             || isSealedFailoverActive && cluster.lastKnown?.sealedFailoverObstacle(settings) == .successorCannotCommit
     }
 

@@ -140,26 +140,21 @@ package struct AgentBackend: APIBackend {
     package func run(_ probe: MemberProbe) async -> MemberProbe.Result {
         switch probe {
         case .storage: .init(isStorageWritable: await probeStorage())
-        case .freeSpace: .init(hasRoom: await probeFreeSpace())
         case .agent: .init(agentID: ports.instance.id)
         case .agentAtAddress(let name): .init(agentID: await agent.identifyAgent(atAddressOf: name))
         }
     }
 
-    private func probeFreeSpace() async -> Bool? {
-        let directory = await agent.localConfiguration.postgres.dataDirectory
-        return await offPool(by: ports.time.now + .seconds(1)) { try? FileSystemSpace.at(directory) }??.hasRoomToGrow
-    }
-
-    /// Returns nil if the storage works, but the archive or the DCS is slow or PostgreSQL ignores reloads. This member then
-    /// does not replace a primary early. The requester waits for two seconds.
+    /// Returns nil if the storage works, but is nearly full, the archive or the DCS is slow, or PostgreSQL ignores reloads. This
+    /// member then does not replace a primary early. The requester waits for two seconds.
     private func probeStorage() async -> Bool? {
         let (server, now) = (ports.server, ports.time.now)
         async let isArchiveResponsive = server.archiver.isArchiveResponsive(by: now + .milliseconds(1500))
         async let cluster = try? ports.dcs.readLatestCluster(by: now + .milliseconds(1500))
         async let canReload = server.replication.canReload(by: now + .milliseconds(1500))
+        async let hasRoom = server.monitor.hasRoom(by: now + .milliseconds(1500))
         guard await server.monitor.isStorageWritable(by: now + .seconds(1)) else { return false }
-        guard await isArchiveResponsive, await cluster != nil, await canReload else { return nil }
+        guard await isArchiveResponsive, await cluster != nil, await canReload, await hasRoom else { return nil }
         return true
     }
 

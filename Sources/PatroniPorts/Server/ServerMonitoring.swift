@@ -18,6 +18,10 @@ package protocol ServerMonitoring: Sendable {
     func checkLiveness(by deadline: Moment) async -> PrimaryLiveness
     /// Returns whether a small write to the data directory and to the WAL volume has just reached the disk.
     func isStorageWritable(by deadline: Moment) async -> Bool
+    /// Returns whether the volumes of the data directory and of the WAL have room for a primary.
+    func hasRoom(by deadline: Moment) async -> Bool
+    /// Returns whether WAL has been waiting for an archiver that makes no progress. It does not wait, so call it periodically.
+    func isArchiverStalled() -> Bool
     /// Returns the server's status for the REST API. The query uses a dedicated connection, so other work cannot delay it.
     func readStatusForRESTAPI(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerStatusQueryResult
     /// Tests whether a new client can write. Returns nil if the server is not a primary.

@@ -35,6 +35,7 @@ final class ServerMonitor {
     private let liveness: LivenessMonitor
     private let writes: WriteMonitor
     private let storage: StorageProbe
+    private let archiverProgress: ArchiverProgress
     private let snapshotWait: SnapshotWaitProbe
     private let formerPrimary: FormerPrimaryRecovery
     private let cleanShutdown: CleanShutdownExaminer
@@ -78,6 +79,8 @@ final class ServerMonitor {
         liveness = base.liveness
         writes = WriteMonitor(base)
         storage = StorageProbe(time: base.time)
+        archiverProgress = ArchiverProgress(
+            statusDirectory: ServerFiles(base.instance.settings).archiveStatusDirectory, time: base.time)
         snapshotWait = base.snapshotWait
         self.formerPrimary = formerPrimary
         health = HealthInspector(base, restarts: restarts)
@@ -255,7 +258,7 @@ final class ServerMonitor {
     func checkLiveness(by deadline: Moment) async -> PrimaryLiveness {
         guard let postmaster = tracker.runningPostmaster else { return .noSignOfLife }
         let parameters = connections.settings.localConnection(.heartbeat)
-        return await liveness.checkLiveness(postmaster, by: deadline) {
+        let result = await liveness.checkLiveness(postmaster, by: deadline) {
             [connection = connections.statusInspector, time] deadline in
             // Run the query on both the existing connection and a new one. The existing connection works even if logins
             // are slow, and a new connection works even if the agent's backend is stuck.
@@ -264,11 +267,24 @@ final class ServerMonitor {
                 parameters, StatusQuery.statement.sql, by: deadline, time: time)
             return await existing != nil || new != nil
         }
+        // A rewind would discard the WAL that has not been archived, so such a primary is not replaced early.
+        return result == .noSignOfLife && isArchiverStalled() ? .unknown(lastSignOfLife: nil) : result
     }
 
     func isStorageWritable(by deadline: Moment) async -> Bool {
         await storage.isWritable(ServerFiles(instance.settings), by: deadline)
     }
+
+    func hasRoom(by deadline: Moment) async -> Bool {
+        let files = ServerFiles(instance.settings)
+        return await offPool(by: deadline) {
+            [files.dataDirectory, files.walDirectory].allSatisfy {
+                (try? FileSystemSpace.at($0))?.hasRoomToGrow == true
+            }
+        } == true
+    }
+
+    nonisolated func isArchiverStalled() -> Bool { archiverProgress.isStalled() }
 
     private func recordLiveness(after status: ServerStatus) async {
         guard case .unresponsive = status, let postmaster = tracker.postmaster else { return await liveness.reset() }

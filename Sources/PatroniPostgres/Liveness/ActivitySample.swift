@@ -66,8 +66,10 @@ extension ActivitySample {
         return .microseconds(written * 512) >= interval || .milliseconds(reads * 100) >= interval
     }
 
-    /// Whether a process is waiting for I/O. The agent's own session might be waiting for it too, or for a lock that it holds.
-    var isWaitingForStorage: Bool { processes.values.contains { $0.state == "D" } }
+    /// Whether the agent's session might only be waiting: a process is waiting for I/O, or the titles would not show a lock wait.
+    var isInconclusive: Bool {
+        processes.values.contains { $0.state == "D" || $0.state != "T" && $0.lacksActivityInTitle }
+    }
 
     /// Whether a process has been waiting for the same lightweight lock since `earlier`.
     func hasStuckProcess(since earlier: ActivitySample) -> Bool {
@@ -126,8 +128,12 @@ extension ActivitySample.Process {
         // Sessions that share a small CPU quota are runnable, but each gets almost no CPU time.
         if state == "R" && old.state == "R" { return true }
         if cpuTime - old.cpuTime >= max(.milliseconds(30), interval / 20) { return true }
-        // With update_process_title off, the title ends with the client's address: `[local]` or `10.0.0.7(4711)`.
         return voluntaryContextSwitches > old.voluntaryContextSwitches
-            && [" idle", " idle in transaction", "]", ")"].contains(where: title.hasSuffix)
+            && ([" idle", " idle in transaction"].contains(where: title.hasSuffix) || lacksActivityInTitle)
+    }
+
+    /// With `update_process_title` off, the title ends with the client's address: `[local]` or `10.0.0.7(4711)`.
+    fileprivate var lacksActivityInTitle: Bool {
+        ServerProcess(pid: 0, title: title).isClientBackend && ["]", ")"].contains(where: title.hasSuffix)
     }
 }

@@ -23,8 +23,8 @@ actor LivenessMonitor {
         var respondedAt: Moment?
         /// See ``ActivitySample/isVolumeSaturated(since:)``.
         var saturatedAt: Moment?
-        /// See ``ActivitySample/isWaitingForStorage``.
-        var waitedForStorageAt: Moment?
+        /// See ``ActivitySample/isInconclusive``.
+        var inconclusiveAt: Moment?
 
         var liveness: PrimaryLiveness {
             if let respondedAt, lastSignOfLife.map({ respondedAt - $0.at >= evidenceLifetime }) ?? true {
@@ -107,14 +107,16 @@ actor LivenessMonitor {
             outage?.lastSignOfLife = (.querySucceeded, time.now)
         } else if hasAnswered {
             outage?.respondedAt = time.now
-        } else if !isSampled || outage?.hasComparedSamples != true || hasWaitedForStorage, outage?.respondedAt == nil {
+        } else if !isSampled || outage?.hasComparedSamples != true || wasInconclusiveRecently,
+            outage?.respondedAt == nil
+        {
             return .unknown(lastSignOfLife: outage?.lastSignOfLife?.at)
         }
         return outage?.liveness ?? .noSignOfLife
     }
 
-    private var hasWaitedForStorage: Bool {
-        outage?.waitedForStorageAt.map { time.now - $0 < Self.evidenceLifetime } ?? false
+    private var wasInconclusiveRecently: Bool {
+        outage?.inconclusiveAt.map { time.now - $0 < Self.evidenceLifetime } ?? false
     }
 
     @discardableResult
@@ -140,7 +142,7 @@ actor LivenessMonitor {
         guard let current = outage, sample.sampledAt >= current.began else { return }
         outage?.sample = sample
         outage?.hasComparedSamples = current.sample != nil
-        if sample.isWaitingForStorage { outage?.waitedForStorageAt = sample.sampledAt }
+        if sample.isInconclusive { outage?.inconclusiveAt = sample.sampledAt }
         if current.sample.map(sample.isVolumeSaturated) == true { outage?.saturatedAt = sample.sampledAt }
         let stuckSince = current.stuckSince.flatMap { sample.hasStuckProcess(since: $0) ? $0 : nil } ?? sample
         outage?.stuckSince = stuckSince

@@ -150,6 +150,8 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
     }
     func checkLiveness(by deadline: Moment) async -> PrimaryLiveness { await inner.checkLiveness(by: deadline) }
     func isStorageWritable(by deadline: Moment) async -> Bool { await inner.isStorageWritable(by: deadline) }
+    func hasRoom(by deadline: Moment) async -> Bool { await inner.hasRoom(by: deadline) }
+    func isArchiverStalled() -> Bool { inner.isArchiverStalled() }
     func restartWALReceiver() async -> Bool { await inner.restartWALReceiver() }
     func checkSource() async -> SourceReport? { await inner.checkSource() }
     func checkHealth(members: [MemberName], _ freshness: Freshness) async -> MemberHealth {

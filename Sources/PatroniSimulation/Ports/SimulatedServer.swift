@@ -119,6 +119,9 @@ struct SimulatedServer: AllServerCapabilities {
     }
 
     func isStorageWritable(by deadline: Moment) async -> Bool { await waitUntil(deadline) { !isDiskStalled } }
+    // The model has neither free space nor an archiver.
+    func hasRoom(by deadline: Moment) async -> Bool { true }
+    func isArchiverStalled() -> Bool { false }
 
     func shutdownCheckpoint(by deadline: Moment) async -> ShutdownCheckpoint? {
         await uninterruptibleDelay(.milliseconds(1)...(.milliseconds(8)))
