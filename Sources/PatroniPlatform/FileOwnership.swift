@@ -54,6 +54,6 @@ extension SystemInfo {
 extension FileSystemSpace {
     /// Whether not even one page of a table fits.
     package var isFull: Bool { availableBytes < 8192 }
-    /// Whether a twentieth of the volume or 10 GB is free.
-    package var hasRoomToGrow: Bool { availableBytes >= min(totalBytes / 20, 10 << 30) }
+    /// Whether a twentieth of the volume is free, within the limits of 128 MB and 10 GB.
+    package var hasRoomToGrow: Bool { availableBytes >= min(max(totalBytes / 20, 128 << 20), 10 << 30) }
 }

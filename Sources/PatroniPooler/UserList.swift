@@ -12,9 +12,11 @@ enum UserList {
     private static let revokedRoleLimit = 1000
 
     static func secret(of role: String, in text: String) -> String? {
-        let start = role.doubleQuoted + " \""
-        return text.split(separator: "\n").first { $0.hasPrefix(start) }.map {
-            String($0.dropFirst(start.count).dropLast().replacing("\"\"", with: "\""))
+        let (start, quote) = (Array("\(role.doubleQuoted) \"".utf8), UInt8(ascii: "\""))
+        return text.utf8.split(separator: UInt8(ascii: "\n")).first { $0.starts(with: start) }.map {
+            String(
+                decoding: Array($0.dropFirst(start.count).dropLast()).replacing([quote, quote], with: [quote]),
+                as: UTF8.self)
         }
     }
 

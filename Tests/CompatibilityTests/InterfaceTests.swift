@@ -41,7 +41,7 @@ import Testing
         let section = lines.drop { $0 != "SUBCOMMANDS:" }.dropFirst()
         // A line matches only if the name is followed by a description.
         let listed = section.dropLast().map { $0.wholeMatch(of: /[ ]{2}([a-z]+)[ ]{2,}[A-Z].+/).map { String($0.1) } }
-        let nodeCommands = NodeCommandLine.Subcommand.allCases.filter { $0 != .care && $0 != .door }
+        let nodeCommands = NodeCommandLine.Subcommand.allCases.filter { ![.care, .door, .recover].contains($0) }
         let expected: [String?] = nodeCommands.map(\.rawValue) + ["preflight", "replay"]
         #expect(listed == expected)
         for (line, command) in zip(section, nodeCommands) {

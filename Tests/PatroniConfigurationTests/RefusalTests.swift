@@ -7,6 +7,7 @@ import Testing
 
 @Suite struct RefusalTests {
     static let refused: [(String, String)] = [
+        ("restapi: {authentication: {username: admin, password: '#FIXME'}}", "has no value other than #FIXME"),
         ("restapi: {authentication: {username: admin}}", "\"restapi.authentication.password\" has no value"),
         (
             "restapi: {authentication: {username: admin, password: null}}",

@@ -34,7 +34,9 @@ import Testing
     @Test func `a cluster is not created with the sample's placeholder as a password`() async throws {
         let member = try TestMember("sample") { $0.rewind?.password = "#FIXME" }
         try await withMembers(member) {
-            await #expect(throws: BootstrapError.placeholderPassword(role: "rewinder")) { try await member.bootstrap() }
+            await #expect(throws: BootstrapError.placeholderPassword(role: "rewinder")) {
+                try await member.bootstrap(BootstrapSettings())
+            }
         }
     }
 

@@ -27,8 +27,10 @@ enum IneffectiveProtectionChecks {
             }
             if missing.isEmpty { return nil }
             let names = missing.map { "\"\(path).\($0)\"" }.joined(separator: " and ")
+            let hasPlaceholder = missing.contains { login[$0]?.string == PostgresUser.placeholder }
+            let problem = hasPlaceholder ? "no value other than \(PostgresUser.placeholder)" : "no value"
             return """
-                incomplete REST API credentials: \(names) \(missing.count == 1 ? "has" : "have") no value. HINT: \
+                incomplete REST API credentials: \(names) \(missing.count == 1 ? "has" : "have") \(problem). HINT: \
                 Set both the username and the password, or remove "\(path)".
                 """
         }

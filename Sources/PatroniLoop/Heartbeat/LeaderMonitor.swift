@@ -16,7 +16,7 @@ final class LeaderMonitor {
     private var isProbingLeaderPostgres = false
     /// The end of the leader's WAL according to its last heartbeat.
     private(set) var leaderLSN: LSN?
-    /// Whether the archive has responded in time since the last heartbeat, or nil if it has not been probed.
+    /// Whether this member has had room and a responsive archive since the last heartbeat, or nil if that has not been probed.
     private var isReadyToTakeOver: Bool?
     private var wasStreamingAtHeartbeat = false
 
@@ -122,7 +122,8 @@ final class LeaderMonitor {
             log.warning(
                 """
                 leader "\(leader)" is not responding, but sealed failover is not used: a volume of this member is nearly \
-                full, or restore_command fails with an error that would stop PostgreSQL, or takes longer than \(settings.archiveProbeTimeout.preciseDescription)
+                full, or restore_command fails with an error that would stop PostgreSQL, or takes longer than \
+                \(settings.archiveProbeTimeout.preciseDescription)
                 """)
         }
         isReadyToTakeOver = isReady

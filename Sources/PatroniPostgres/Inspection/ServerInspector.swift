@@ -1,4 +1,4 @@
-// Queries the status of the local server with one prepared statement per HA cycle.
+// Queries the status of the local server in each HA cycle.
 
 import PatroniClusterModel
 import PatroniConfiguration
